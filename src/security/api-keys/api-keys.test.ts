@@ -24,6 +24,16 @@ it('a key is known by its hash alone, until its time is over', async () => {
   expect(keys.principalOf(key)).toBeNull()
 })
 
+it('no key has an id that a command takes for an option', async () => {
+  const keys = new ApiKeys(new MemoryAccessStore(), new ManualEnvironment())
+  for (let count = 0; count < 500; count++) {
+    const { key, shown } = await made(keys)
+    expect(shown.id).toMatch(/^\w[\w-]{11}$/)
+    await keys.revoke(shown.id)
+    expect(keys.principalOf(key)).toBeNull()
+  }
+})
+
 it('whoever has come by a key is told when that ends', async () => {
   const environment = new ManualEnvironment()
   const keys = new ApiKeys(new MemoryAccessStore(), environment)

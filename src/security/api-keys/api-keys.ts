@@ -69,7 +69,7 @@ export class ApiKeys {
   /** All keys, the newest first. */
   list(): readonly ApiKey[] {
     const keys = [...this.#store.entries(TABLE)].map(([hash, entry]) => ({
-      id: hash.slice(0, ID_LENGTH),
+      id: idOf(hash),
       createdMs: Number(entry.get('created')),
       expiresMs: expiryOf(entry),
       ...termsOf(entry),
@@ -107,7 +107,7 @@ export class ApiKeys {
     })
     if (refusals === null) return null
     if (typeof refusals[0] === 'string') return refusals[0]
-    return { key, shown: { id: hash.slice(0, ID_LENGTH), createdMs, expiresMs, ...terms } }
+    return { key, shown: { id: idOf(hash), createdMs, expiresMs, ...terms } }
   }
 
   /** Ends a key, here and on all brokers. A text says why not; null: it is gone. */
@@ -130,7 +130,7 @@ export class ApiKeys {
         .map(({ id }) => id),
     )
     if (ids.size === 0) return null
-    const entries = [...this.#store.entries(TABLE)].filter(([hash]) => ids.has(hash.slice(0, ID_LENGTH)))
+    const entries = [...this.#store.entries(TABLE)].filter(([hash]) => ids.has(idOf(hash)))
     const refusals = await this.#store.change(
       entries.map(([name, entry]) => ({
         table: TABLE,
@@ -162,4 +162,9 @@ function expiryOf(entry: Entry): number | null {
 
 function hashOf(key: string): string {
   return createHash('sha256').update(key).digest('base64url')
+}
+
+/** The id of a key, which people give to commands: with a dash in front it would be taken for an option. */
+function idOf(hash: string): string {
+  return hash.slice(0, ID_LENGTH).replace(/^-/, '_')
 }

@@ -40,6 +40,11 @@ describe('a delegation token', () => {
       }
   })
 
+  it('has an id that no command takes for an option', async () => {
+    environment.randomBytes = (count) => Buffer.alloc(count, 0xf8)
+    expect((await made()).id).toMatch(/^\w[\w-]{21}$/)
+  })
+
   it('lives for a day until it is renewed, and never beyond its end', async () => {
     const nowMs = environment.wallMs()
     expect(await made()).toMatchObject({

@@ -1,6 +1,7 @@
 import { createHash, createHmac } from 'node:crypto'
 import type { Environment, Timer } from '../../base/environment.ts'
 import { Lane } from '../../base/lane.ts'
+import { uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import {
   ITERATIONS_MIN,
   type ScramKeys,
@@ -116,7 +117,7 @@ export class DelegationTokens {
     lifetimeMs,
   }: TokenOrder): Promise<DelegationToken | TokenRefusal> {
     const { expiryMs, lifetimeMsMax } = this.#settings
-    const id = this.#environment.randomBytes(ID_BYTES).toString('base64url')
+    const id = uuidToString(uuidFromRandom(this.#environment.randomBytes(ID_BYTES)))
     return this.#making.run(async () => {
       const keys = {
         'SCRAM-SHA-256': await this.#keysOf(id, 'SCRAM-SHA-256'),
