@@ -1,8 +1,12 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import type { MetadataFollower } from '../../src/broker/cluster/metadata-follower.ts'
+import { startedWithFollower } from '../../test/support/lagging-metadata.ts'
 import { MemoryBroker } from '../../test/support/memory-broker.ts'
 import { jsonOf, sayTo } from '../../test/support/say.ts'
 
 const brokers: MemoryBroker[] = []
+/** That of the third broker. */
+let follower: MetadataFollower
 const settings = { 'peer.listener': '127.0.0.1:0', 'broker.session.timeout.ms': '500' }
 const say = (words: string) => sayTo(brokers[0]!.port, words)
 
@@ -23,7 +27,7 @@ async function join(): Promise<void> {
 beforeAll(async () => {
   brokers.push(await MemoryBroker.start(settings))
   await join()
-  await join()
+  ;({ follower } = await startedWithFollower(join))
   await say('topic create t --partitions 12 --replication-factor 2')
   await say('cluster health --brokers 3 --wait 20s')
 }, 30_000)
@@ -42,6 +46,18 @@ it('broker maintenance lets others lead until it ends, however often it is said'
   expect(await say('broker maintenance 2 --off')).toMatchObject({ exitCode: 0 })
   expect((await shareOf(2)).state).toBe('active')
   await expect.poll(async () => (await shareOf(2)).leads, { timeout: 20_000 }).toBeGreaterThan(0)
+})
+
+it('a duty is ended through a broker that has not heard of it yet', async () => {
+  follower.pause()
+  await say('broker maintenance 2')
+  const ended = sayTo(brokers[2]!.port, 'broker maintenance 2 --off')
+  try {
+    await expect.poll(async () => (await shareOf(2)).state, { timeout: 20_000 }).toBe('active')
+  } finally {
+    follower.resume()
+  }
+  expect(await ended).toMatchObject({ exitCode: 0 })
 })
 
 it('broker add gives a new broker its share, and nothing the second time', async () => {

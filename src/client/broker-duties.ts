@@ -22,33 +22,18 @@ export async function brokerDuties(cluster: Cluster): Promise<ReadonlyMap<number
 
 /** Gives a broker a duty instead of the one that it has; null: none. The cluster goes by it from then on. Throws KafkaError. */
 export async function giveDuty(cluster: Cluster, brokerId: number, duty: BrokerDuty | null): Promise<void> {
+  const id = String(brokerId)
+  // Whatever it has: the broker that would be asked for that may not have heard of the last change.
+  const changes = new Map<string, ConfigChange>(
+    OPTIONS.map((option) => [option, DUTY_OPTIONS[option] === duty ? { append: id } : { subtract: id }]),
+  )
   for (let triesLeft = TRIES; ; ) {
-    const changes = await changesFor(cluster, String(brokerId), duty)
-    if (changes.size === 0) return
     try {
-      await alterConfigs(cluster, EVERY_BROKER, changes)
-      return
+      return await alterConfigs(cluster, EVERY_BROKER, changes)
     } catch (error) {
-      // It may have been done: that is looked at again.
       if (--triesLeft === 0 || !isKafkaError(error, 'REQUEST_TIMED_OUT')) throw error
     }
   }
-}
-
-async function changesFor(
-  cluster: Cluster,
-  id: string,
-  duty: BrokerDuty | null,
-): Promise<ReadonlyMap<string, ConfigChange>> {
-  const lists = await numbersByOption(cluster)
-  const changes = new Map<string, ConfigChange>()
-  for (const option of OPTIONS) {
-    const isNamed = lists.get(option)?.includes(id) === true
-    if (DUTY_OPTIONS[option] === duty) {
-      if (!isNamed) changes.set(option, { append: id })
-    } else if (isNamed) changes.set(option, { subtract: id })
-  }
-  return changes
 }
 
 async function numbersByOption(cluster: Cluster): Promise<ReadonlyMap<string, readonly string[]>> {
