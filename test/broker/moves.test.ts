@@ -1,5 +1,8 @@
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { nodeOfReplica } from '../../src/base/replica-id.ts'
+import { MetadataNode } from '../../src/broker/metadata/metadata-node.ts'
 import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
+import { startedWithFollower } from '../support/lagging-metadata.ts'
 import { type Member, MemoryCluster } from '../support/memory-cluster.ts'
 
 const LOG = '/data/t-0/00000000000000000000.log'
@@ -15,11 +18,11 @@ beforeEach(async () => {
 })
 afterEach(() => cluster.stop())
 
-/** Has partition 0 of the topic move to these brokers. */
-async function move(replicas: number[]): Promise<void> {
+/** Has partition 0 of the topic move to these brokers; null: back to where it is. */
+async function move(replicas: number[] | null, asked = first): Promise<void> {
   const topics = [{ name: 't', partitions: [{ partitionIndex: 0, replicas }] }]
   const request = { timeoutMs: 60_000, allowReplicationFactorChange: true, topics }
-  const { responses } = await cluster.done(first.client.call('AlterPartitionReassignments', 1, request))
+  const { responses } = await cluster.done(asked.client.call('AlterPartitionReassignments', 1, request))
   expect(responses[0]!.partitions[0]!.errorCode).toBe(0)
 }
 
@@ -27,6 +30,22 @@ async function isMoving(): Promise<boolean> {
   const request = { timeoutMs: 60_000, topics: null }
   const { topics } = await cluster.done(first.client.call('ListPartitionReassignments', 0, request))
   return topics.length > 0
+}
+
+/** Has the reports that a broker has become a voter not get through to the metadata, until the returned function is called. */
+function holdReportsOfVoter(brokerId: number): () => void {
+  const { submit } = MetadataNode.prototype
+  const spy = vi.spyOn(MetadataNode.prototype, 'submit').mockImplementation(async function (
+    this: MetadataNode,
+    command,
+  ) {
+    const isHeld =
+      command.kind === 'report-partitions' &&
+      command.partitions.some(({ voters }) => voters.map(nodeOfReplica).includes(brokerId))
+    return isHeld ? { refused: 'unavailable' } : submit.call(this, command)
+  })
+  onTestFinished(() => spy.mockRestore())
+  return () => spy.mockRestore()
 }
 
 test('a move to a broker that is down waits for it, and the partition goes on meanwhile', async () => {
@@ -70,4 +89,46 @@ test('a partition that moves away from a broker that is down leaves nothing ther
   expect(await second.broker.fileSystem.stat('/data/t-0')).not.toBeNull()
   await cluster.done(second.broker.restart())
   expect(await second.broker.fileSystem.stat('/data/t-0')).toBeNull()
+}, 30_000)
+
+test('a move that is called off when it has just ended loses nothing that the new replica has acknowledged', async () => {
+  const moved = async (): Promise<void> => {
+    while (await isMoving()) await cluster.pass(100)
+  }
+  await move([1])
+  await moved()
+  const release = holdReportsOfVoter(2)
+  await move([2])
+  await cluster.produce('t', 'acknowledged', [second])
+  expect(await isMoving()).toBe(true)
+  await move([1])
+  await cluster.pass(1000)
+  release()
+  await cluster.pass(3000)
+  await moved()
+  expect(first.broker.fileSystem.peek(LOG).toString('latin1')).toContain('acknowledged')
+  await cluster.produce('t', 'after', [first])
+  expect(await second.broker.fileSystem.stat('/data/t-0')).toBeNull()
+}, 30_000)
+
+test('a move that is called off while it copies leaves nothing on the broker that it was to', async () => {
+  await move([1])
+  while (await isMoving()) await cluster.pass(100)
+  await move([1, 2])
+  await cluster.pass(600)
+  expect(await isMoving()).toBe(true)
+  expect(await second.broker.fileSystem.stat('/data/t-0')).not.toBeNull()
+  await move([1])
+  await cluster.pass(3000)
+  expect(await second.broker.fileSystem.stat('/data/t-0')).toBeNull()
+}, 30_000)
+
+test('a move is called off through a broker that has not heard of it yet', async () => {
+  const { started: lagging, follower } = await startedWithFollower(() => cluster.join())
+  await cluster.done(second.broker.stop())
+  follower.pause()
+  await move([2, 4])
+  cluster.environment.setTimer(200, () => follower.resume())
+  await move(null, lagging)
+  expect(await isMoving()).toBe(false)
 }, 30_000)

@@ -1,17 +1,35 @@
 import { defaultCreateTopicsRequestTopic } from '../../src/protocol/generated/topics.ts'
 import { type ClusterClient, isUnanswered } from './cluster-client.ts'
+import type { Target } from './producers.ts'
 import type { World } from './world.ts'
 
 const TIMEOUT_MS = 10_000
 const TOPIC_PAUSE_MS = 8_000
 
-/** Gives a partition other replicas, at least two where there are as many brokers, or all of them in another order. */
-export function reassign(world: World, admin: ClusterClient): void {
-  const { topic, partition } = world.someTarget()
+/** Gives a partition other replicas, at least `countMin` where there are as many brokers, or all of them in another order. */
+export function reassign(
+  world: World,
+  admin: ClusterClient,
+  target = world.someTarget(),
+  countMin = 2,
+): void {
   const hosts = world.someHosts(world.hosts.length)
-  const count = Math.min(hosts.length, 2 + Math.floor(world.random() * (hosts.length - 1)))
+  const count = Math.min(hosts.length, countMin + Math.floor(world.random() * (hosts.length + 1 - countMin)))
   const replicas = hosts.slice(0, count).map((host) => world.hosts.indexOf(host) + 1)
-  world.events.add('admin', `${topic}-${partition} is to be on ${replicas}`)
+  askForReplicas(world, admin, target, replicas)
+}
+
+/** Asks for a partition to be on these brokers; null: to stay where it is known to be. */
+export function askForReplicas(
+  world: World,
+  admin: ClusterClient,
+  { topic, partition }: Target,
+  replicas: number[] | null,
+): void {
+  world.events.add(
+    'admin',
+    `${topic}-${partition} is to be ${replicas === null ? 'where it is' : `on ${replicas}`}`,
+  )
   void asked(
     admin.callAny('AlterPartitionReassignments', 0, {
       timeoutMs: TIMEOUT_MS,

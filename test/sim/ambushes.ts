@@ -1,4 +1,4 @@
-import { handOver, reassign } from './admin-faults.ts'
+import { askForReplicas, handOver, reassign } from './admin-faults.ts'
 import type { BrokerHost } from './broker-host.ts'
 import type { World } from './world.ts'
 
@@ -45,6 +45,21 @@ export function ambushReassignment(world: World): () => void {
     },
   }
   reassign(world, world.admin)
+  return NOTHING
+}
+
+/** Takes a move back as its leader changes the voters, before the metadata know of that. Where no disk is spoilt it may be to a single replica. */
+export function callOffMove(world: World): () => void {
+  const { admin, habits } = world
+  const target = world.someTarget()
+  world.ambush = {
+    moment: 'changes voters',
+    strike: () => {
+      world.ambush = null
+      admin.process.setTimer(world.random() * KNOWN_MS_MAX, () => askForReplicas(world, admin, target, null))
+    },
+  }
+  reassign(world, admin, target, habits.disks === 'sound' ? 1 : 2)
   return NOTHING
 }
 

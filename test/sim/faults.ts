@@ -1,5 +1,5 @@
 import { deleteRecords, electPreferred, handOver, reassign } from './admin-faults.ts'
-import { ambushLeaders, ambushReassignment, handOverInVain, pathsOf } from './ambushes.ts'
+import { ambushLeaders, ambushReassignment, callOffMove, handOverInVain, pathsOf } from './ambushes.ts'
 import type { BrokerHost } from './broker-host.ts'
 import type { ClusterClient } from './cluster-client.ts'
 import { flipBit, loseBatch, loseDisk } from './disk-losses.ts'
@@ -48,6 +48,7 @@ const FAULTS: readonly Fault[] = [
   { name: 'handing over', weight: 4, begin: (world) => asked(world, handOver) },
   { name: 'ambush of leaders', weight: 5, begin: ambushLeaders },
   { name: 'ambush of a reassignment', weight: 4, begin: ambushReassignment },
+  { name: 'a move that is called off', weight: 3, begin: callOffMove },
   { name: 'handing over in vain', weight: 2, begin: handOverInVain },
   { name: 'a disk that is lost or rots', weight: 5, begin: spoilDisk },
   { name: 'deletion of records', weight: 3, begin: (world) => asked(world, deleteRecords) },

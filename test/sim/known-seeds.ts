@@ -88,4 +88,12 @@ export const KNOWN_SEEDS: readonly KnownSeed[] = [
     faults: 20,
     found: 'a new replica was told that there was nothing where a damaged batch seemed to reach too far',
   },
+  {
+    seed: 710109,
+    brokers: 3,
+    hosts: 'counters',
+    minutes: 1,
+    faults: 20,
+    found: 'a replica was deleted as its move was called off, while its leader made it a voter',
+  },
 ]

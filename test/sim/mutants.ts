@@ -83,6 +83,13 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     only: 'wall clock',
     hosts: 'schedules',
   },
+  {
+    ...mutant(
+      'a replica is deleted as soon as its move is called off',
+      edit('src/broker/metadata/partition-image.js', ', ...learners]', ']'),
+    ),
+    only: 'called off',
+  },
   mutant(
     'a webhook is told to be behind what is under way to it',
     edit('src/extensions/webhooks/delivery/track.js', 'next = offset;', ''),

@@ -97,12 +97,12 @@ export class MetadataCluster {
   report(name: string, leader: number, rest: Partial<PartitionImage> = {}) {
     const { id } = this.state.topics.get(name)!
     const { index, replicas, replicaIds } = this.partition(name, rest.index)
-    const { leaderEpoch = 1, minor = 0, voters = replicaIds, isr = replicas } = rest
+    const { leaderEpoch = 1, minor = 0, voters = replicaIds, isr = replicas, learners } = rest
     return this.submit({
       kind: 'report-partitions',
       brokerId: leader,
       brokerEpoch: this.state.brokers.get(leader)!.epoch,
-      partitions: [{ topicId: id, partition: index, leaderEpoch, minor, voters, isr }],
+      partitions: [{ topicId: id, partition: index, leaderEpoch, minor, voters, learners, isr }],
     })
   }
 

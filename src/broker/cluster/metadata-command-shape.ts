@@ -126,6 +126,7 @@ const COMMANDS: { readonly [Kind in MetadataCommand['kind']]: Shape<Fields<Kind>
         leaderEpoch: index,
         minor: whole(0),
         voters: listOf(isReplicaName, REPLICAS_MAX),
+        learners: either(oneOf(undefined), listOf(isReplicaName, REPLICAS_MAX)),
         isr: listOf(node, REPLICAS_MAX),
       }),
       ITEMS_MAX,

@@ -86,8 +86,8 @@ export class MetadataDuties {
     const { consensus, isLed } = this.#partition.replica
     const { image } = this.#metadata
     if (!isLed || image.brokers.size < 2) return
-    const learners = [...image.brokers.values()].map(metadataReplicaOf)
-    this.#wantedVoters.pursue(consensus, this.#voters.wanted(), learners)
+    const observers = [...image.brokers.values()].map(metadataReplicaOf)
+    this.#wantedVoters.pursue(consensus, this.#voters.wanted(), { observers })
   }
 
   async #watch({ id, epoch, isFenced }: BrokerImage): Promise<void> {

@@ -15,6 +15,7 @@ const ORPHANED_MS = 3000
 interface Reported {
   readonly mark: Mark
   readonly inSync: readonly ReplicaId[]
+  readonly followers: readonly ReplicaId[]
 }
 
 /** Does what this broker owes the partitions that it leads: gives them the replicas that the metadata want, and reports who follows. */
@@ -59,7 +60,8 @@ export class PartitionDuties {
   }
 
   #takeAll(): void {
-    for (const partition of this.#registry.partitions()) if (partition.replica.isLed) this.#took(partition)
+    for (const partition of this.#registry.partitions())
+      if (partition.replica.isLed && !this.#reported.has(partition)) this.#took(partition)
   }
 
   close(): void {
@@ -80,6 +82,7 @@ export class PartitionDuties {
     this.#reported.set(partition, {
       mark: partition.replica.consensus.committedMark,
       inSync: partition.replica.inSync,
+      followers: partition.replica.consensus.followers,
     })
     this.#reports.add(partition)
   }
@@ -104,7 +107,7 @@ export class PartitionDuties {
       for (const { topic, partitions } of change.topics)
         for (const index of partitions) this.#move(topic, index)
     // Until now nobody else had to know.
-    if (change.kind === 'broker-registered' && this.#metadata.image.brokers.size === 2) this.#takeAll()
+    if (change.kind === 'broker-registered') this.#takeAll()
   }
 
   #move(topic: TopicImage, index: number): void {
@@ -116,10 +119,12 @@ export class PartitionDuties {
     const { brokers } = this.#metadata.image
     const isLost = (replica: ReplicaId): boolean => brokers.get(nodeOfReplica(replica))?.isFenced !== false
     for (const partition of this.#moving) this.#pursue(partition)
-    for (const [partition, { mark, inSync }] of this.#reported) {
+    for (const [partition, { mark, inSync, followers }] of this.#reported) {
       const { replica } = partition
       replica.updateInSync(this.#lagMsMax, isLost)
-      if (replica.consensus.committedMark !== mark || replica.inSync !== inSync) this.#report(partition)
+      const { consensus } = replica
+      if (consensus.committedMark !== mark || replica.inSync !== inSync || consensus.followers !== followers)
+        this.#report(partition)
     }
     this.#tellOrphans()
     this.#timer = this.#environment.setTimer(CHECK_MS, () => this.#check())
@@ -127,8 +132,13 @@ export class PartitionDuties {
 
   #pursue(partition: Partition): void {
     const { topicId, index, replica } = partition
-    const wanted = this.#metadata.image.topicsById.get(topicId)?.partitions[index]
-    if (wanted === undefined || this.#voters.pursue(replica.consensus, wanted.replicaIds))
+    const known = this.#metadata.image.topicsById.get(topicId)?.partitions[index]
+    // Else its broker may have heard already that it is wanted no more, and have deleted it (ADR 32).
+    const mayVote = (id: ReplicaId): boolean =>
+      this.#reports.isTold(partition) &&
+      known?.leaderEpoch === replica.leaderEpoch &&
+      known.learners.includes(id)
+    if (known === undefined || this.#voters.pursue(replica.consensus, known.replicaIds, { mayVote }))
       this.#moving.delete(partition)
   }
 }

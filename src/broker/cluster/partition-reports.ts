@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import { nodeOfReplica } from '../../base/replica-id.ts'
+import { allVoters } from '../../raft/quorum.ts'
 import type { ReportedPartition } from '../metadata/metadata-command.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
@@ -18,6 +19,8 @@ export class PartitionReports {
   readonly #environment: Environment
   /** Partitions to report, and whether they are to be told to be without a leader, if they are not led here again. */
   readonly #due = new Map<Partition, { readonly isOrphan: boolean }>()
+  /** Partitions whose report is under way. */
+  #sent: ReadonlySet<Partition> = new Set()
   #isWaiting = false
   #retryMs = RETRY_MS_MIN
   #isClosed = false
@@ -35,6 +38,11 @@ export class PartitionReports {
   add(partition: Partition, isOrphan = false): void {
     this.#due.set(partition, { isOrphan })
     this.#reportIn(GATHER_MS)
+  }
+
+  /** Whether the metadata that this broker has show all that it has had to say of a partition. */
+  isTold(partition: Partition): boolean {
+    return !this.#due.has(partition) && !this.#sent.has(partition)
   }
 
   #reportIn(delayMs: number): void {
@@ -58,12 +66,14 @@ export class PartitionReports {
       return isOrphan ? orphanOf(partition, image) : []
     })
     if (partitions.length === 0 || this.#isClosed) return true
+    this.#sent = new Set(some.map(([partition]) => partition))
     const outcome = await this.#metadata.submit({
       kind: 'report-partitions',
       brokerId: image.nodeId,
       brokerEpoch,
       partitions,
     })
+    this.#sent = new Set()
     if (!('refused' in outcome) && outcome.errorCode === 0) return true
     for (const [partition, how] of some) if (!this.#due.has(partition)) this.#due.set(partition, how)
     return false
@@ -81,10 +91,12 @@ function orphanOf({ topicId, index }: Partition, { nodeId, topicsById }: Metadat
   return [{ topicId, partition: index, leaderEpoch, minor, voters, isr: [] }]
 }
 
-/** The report names every replica whose vote may still be needed: a broker deletes one that is neither wanted nor among the voters. */
+/** The report names every replica whose vote may still be needed: a broker deletes one that is neither wanted, a voter nor a learner. */
 function reportOf({ topicId, index, replica }: Partition): ReportedPartition {
-  const { minor, voters: wanted, oldVoters } = replica.consensus.committedMark
-  const voters = oldVoters === null ? wanted : [...new Set([...wanted, ...oldVoters])]
+  const { committedMark, followers } = replica.consensus
+  const { minor } = committedMark
+  const voters = allVoters({ current: committedMark.voters, old: committedMark.oldVoters })
+  const learners = followers.filter((follower) => !voters.includes(follower))
   const isr = replica.inSync.map(nodeOfReplica)
-  return { topicId, partition: index, leaderEpoch: replica.leaderEpoch, minor, voters, isr }
+  return { topicId, partition: index, leaderEpoch: replica.leaderEpoch, minor, voters, learners, isr }
 }

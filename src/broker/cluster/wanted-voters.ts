@@ -2,22 +2,35 @@ import type { ReplicaId } from '../../base/replica-id.ts'
 import { allVoters, isQuorum } from '../../raft/quorum.ts'
 import type { Consensus } from '../partition/consensus.ts'
 
+/** The rules for replicas that do not vote yet. */
+interface Others {
+  /** They are sent the log, and are not to vote. */
+  readonly observers?: readonly ReplicaId[]
+  /** Whether a wanted one may become a voter now. Until then it is sent the log. */
+  readonly mayVote?: (replica: ReplicaId) => boolean
+}
+
 /** Makes the voters of groups that are led here the wanted ones, a step each time it is asked to. */
 export class WantedVoters {
   /** The high watermark of each group at the last step: whoever has that by now has caught up. */
   readonly #highWatermarks = new WeakMap<Consensus, number>()
 
-  /** Also sends the log to `learners`, who are to have it and not to vote. Returns whether nothing is left to be done. */
-  pursue(replica: Consensus, wanted: readonly ReplicaId[], learners: readonly ReplicaId[] = []): boolean {
+  /** Returns whether nothing is left to be done. */
+  pursue(
+    replica: Consensus,
+    wanted: readonly ReplicaId[],
+    { observers = [], mayVote = () => true }: Others = {},
+  ): boolean {
     if (!replica.isLeading) return true
     const { current, old } = replica.voters
-    const fed = [...wanted, ...learners].filter((id) => !current.includes(id) && id !== replica.self)
+    const fed = [...wanted, ...observers].filter((id) => !current.includes(id) && id !== replica.self)
     const followers = new Set([...allVoters(replica.voters), ...fed])
     followers.delete(replica.self)
     // Also without those who were fed until now.
     if (!isSameSet(replica.followers, [...followers])) replica.feed(fed)
     const isDone = old === null && isSameSet(current, wanted)
-    if (!isDone && old === null && this.#areReady(replica, wanted)) replica.changeVoters(wanted)
+    const mayChange = old === null && wanted.every((id) => current.includes(id) || mayVote(id))
+    if (!isDone && mayChange && this.#areReady(replica, wanted)) replica.changeVoters(wanted)
     this.#highWatermarks.set(replica, replica.commit.offset)
     return isDone
   }

@@ -5,6 +5,7 @@ import { firstLevels, releaseFault } from './features.ts'
 import type { CommandOf, OutcomeOf, Refused } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 import type { MetadataState } from './metadata-image.ts'
+import { keptReplicas } from './partition-image.ts'
 
 /** The largest number of a broker: it is an int32 on the wire. */
 const BROKER_ID_MAX = 2 ** 31 - 1
@@ -133,8 +134,8 @@ export function planUnregistration(brokerId: number, state: MetadataState): Meta
     return refused(`Broker ${brokerId} runs, or has stopped just now: it is to be missed for a while first`)
   let count = 0
   for (const { partitions } of state.topics.values())
-    for (const { replicas, voters } of partitions)
-      if (replicas.includes(brokerId) || voters.some((id) => nodeOfReplica(id) === brokerId)) count++
+    for (const partition of partitions)
+      if (keptReplicas(partition).some((id) => nodeOfReplica(id) === brokerId)) count++
   if (count > 0)
     return refused(`Broker ${brokerId} has replicas of ${count} partition(s): they are to be moved first`)
   return { kind: 'broker-unregistered', brokerId }

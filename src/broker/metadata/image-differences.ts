@@ -71,7 +71,8 @@ function* topicDifferences(before: TopicImage, topic: TopicImage): Generator<Met
       old.leaderEpoch !== now.leaderEpoch ||
       old.minor !== now.minor ||
       String(old.isr) !== String(now.isr) ||
-      String(old.voters) !== String(now.voters),
+      String(old.voters) !== String(now.voters) ||
+      String(old.learners) !== String(now.learners),
   )
   if (reported.length > 0)
     yield {

@@ -1,3 +1,4 @@
+import type { ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { Endpoint, PeerAddress } from './broker-image.ts'
 import type { FeatureRange } from './features.ts'
@@ -56,9 +57,11 @@ export interface ConfigAlteration {
 }
 
 /** The report of the leader of one partition. */
-export interface ReportedPartition extends Omit<PartitionReport, 'index'> {
+export interface ReportedPartition extends Omit<PartitionReport, 'index' | 'learners'> {
   readonly topicId: Uuid
   readonly partition: number
+  /** Absent: they stay as they are. Only a broker that leads can say that it will make no voter of one. */
+  readonly learners?: readonly ReplicaId[] | undefined
 }
 
 /** A topic that is on disk. */

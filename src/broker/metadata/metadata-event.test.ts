@@ -33,6 +33,7 @@ const report = fc.record({
   leaderEpoch: fc.nat(),
   minor: fc.nat(),
   voters: replicas,
+  learners: fc.oneof(fc.constant([]), replicas),
   isr: fc.array(node),
 })
 /** Partitions as they were created, or as reports and changes have left them. */
@@ -173,9 +174,12 @@ describe('metadata records', () => {
     const voters = [2_000_000_001, 2_000_000_002, 2_000_000_003].map((one) =>
       replicaIdOf(one, directory, 999_999),
     )
+    const learners = [2_000_000_004, 2_000_000_005, 2_000_000_006].map((one) =>
+      replicaIdOf(one, directory, 999_999),
+    )
     const isr = voters.map(nodeOfReplica)
     const all = Array.from({ length: 10_000 }, (_, index) => index)
-    const reportAt = (index: number) => ({ index, leaderEpoch: 70_000, minor: 70_000, voters, isr })
+    const reportAt = (index: number) => ({ index, leaderEpoch: 70_000, minor: 70_000, voters, learners, isr })
     const topics = all.map((index) => ({
       id: uuidFromBytes(Buffer.from(String(index).padStart(16)), 0),
       partitions: [reportAt(0)],

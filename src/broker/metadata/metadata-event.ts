@@ -6,6 +6,7 @@ import type { BrokerImage } from './broker-image.ts'
 import { OWN_RANGES, releaseFault } from './features.ts'
 import {
   createdPartition,
+  NO_LEARNERS,
   type PartitionImage,
   type PartitionReport,
   type ReplicaAssignment,
@@ -184,12 +185,13 @@ function fieldsOf(event: MetadataEvent): unknown[] {
     case 'partitions-reported': {
       const topics = event.topics.map(({ id, partitions }) => [
         uuidToString(id),
-        partitions.map(({ index, leaderEpoch, minor, isr, voters }) => [
+        partitions.map(({ index, leaderEpoch, minor, isr, voters, learners }) => [
           index,
           leaderEpoch,
           minor,
           isr,
           table.placesOf(voters),
+          ...learnerFieldsOf(learners, table),
         ]),
       ])
       return [event.leader, table.names, topics]
@@ -318,17 +320,22 @@ function assignmentOf(fields: Fields, nodes: readonly (readonly number[])[]): Re
 
 /** A partition in a checkpoint: the places of its replicas' names, and unless it is as created what has become of it. */
 function stateFieldsOf(partition: PartitionImage, table: ReplicaTable): unknown[] {
-  const { replicas, replicaIds, isOriginal, isr, leader, leaderEpoch, minor, voters } = partition
+  const { replicas, replicaIds, isOriginal, isr, leader, leaderEpoch, minor, voters, learners } = partition
   const places = table.placesOf(replicaIds)
   if (isOriginal && minor === -1) return [places]
   const others = [isr === replicas ? null : isr, voters === replicaIds ? null : table.placesOf(voters)]
-  return [places, isOriginal, leader, leaderEpoch, minor, ...others]
+  return [places, isOriginal, leader, leaderEpoch, minor, ...others, ...learnerFieldsOf(learners, table)]
+}
+
+/** The last field of a partition, which is left out where it is empty. */
+function learnerFieldsOf(learners: readonly ReplicaId[], table: ReplicaTable): unknown[] {
+  return learners.length === 0 ? [] : [table.placesOf(learners)]
 }
 
 function partitionsOf(fields: Fields): PartitionImage[] {
   fields.replicaTable()
   return fields.rows().map((row, index): PartitionImage => {
-    const [places, isOriginal, leader, leaderEpoch, minor, isr, voters] = row
+    const [places, isOriginal, leader, leaderEpoch, minor, isr, voters, learners] = row
     const created = createdPartition(index, fields.replicaIds(places))
     if (isOriginal === undefined) return created
     return {
@@ -339,18 +346,20 @@ function partitionsOf(fields: Fields): PartitionImage[] {
       minor: asWhole(minor),
       isr: isr === null ? created.replicas : asWholes(isr),
       voters: voters === null ? created.replicaIds : fields.replicaIds(voters),
+      learners: learners === undefined ? NO_LEARNERS : fields.replicaIds(learners),
     }
   })
 }
 
 function reportOf(row: unknown[], fields: Fields): PartitionReport {
-  const [index, leaderEpoch, minor, isr, voters] = row
+  const [index, leaderEpoch, minor, isr, voters, learners] = row
   return {
     index: asWhole(index),
     leaderEpoch: asWhole(leaderEpoch),
     minor: asWhole(minor),
     isr: asWholes(isr),
     voters: fields.replicaIds(voters),
+    learners: learners === undefined ? NO_LEARNERS : fields.replicaIds(learners),
   }
 }
 

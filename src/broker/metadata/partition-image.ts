@@ -20,7 +20,15 @@ export interface PartitionImage {
   /** The place of the voters' mark within the epoch; -1: no leader has reported yet. */
   readonly minor: number
   readonly voters: readonly ReplicaId[]
+  /**
+   * The replicas that the leader fills and may make voters at any time, without another word. Their brokers keep them until it reports that
+   * it will not, however little they are wanted by then (ADR 32).
+   */
+  readonly learners: readonly ReplicaId[]
 }
+
+/** Shared by all partitions that are not moving. */
+export const NO_LEARNERS: readonly ReplicaId[] = []
 
 /** The names of the replicas of each partition, the preferred leader first. */
 export type ReplicaAssignment = readonly (readonly ReplicaId[])[]
@@ -31,6 +39,7 @@ export interface PartitionReport {
   readonly leaderEpoch: number
   readonly minor: number
   readonly voters: readonly ReplicaId[]
+  readonly learners: readonly ReplicaId[]
   readonly isr: readonly number[]
 }
 
@@ -51,6 +60,7 @@ export function createdPartition(index: number, replicaIds: readonly ReplicaId[]
     leaderEpoch: 0,
     minor: -1,
     voters: replicaIds,
+    learners: NO_LEARNERS,
   }
 }
 
@@ -58,7 +68,7 @@ export function createdPartition(index: number, replicaIds: readonly ReplicaId[]
 export function reportedPartition(
   partition: PartitionImage,
   leader: number,
-  { leaderEpoch, minor, isr }: PartitionReport,
+  { leaderEpoch, minor, isr, learners }: PartitionReport,
   voters: readonly ReplicaId[],
 ): PartitionImage {
   return {
@@ -67,6 +77,7 @@ export function reportedPartition(
     leaderEpoch,
     minor,
     voters: isSameList(voters, partition.replicaIds) ? partition.replicaIds : voters,
+    learners: learners.length === 0 ? NO_LEARNERS : learners,
     isr: isSameList(isr, partition.replicas) ? partition.replicas : isr,
   }
 }
@@ -78,6 +89,13 @@ export function changedPartition(
 ): PartitionImage {
   const isOriginal = partition.isOriginal && isSameSet(replicaIds, partition.replicaIds)
   return { ...partition, replicas: replicaIds.map(nodeOfReplica), replicaIds, isOriginal }
+}
+
+/** Every replica that its broker has to keep, the wanted ones first. A name that is not among them never is again. */
+export function keptReplicas({ replicaIds, voters, learners }: PartitionImage): readonly ReplicaId[] {
+  return voters === replicaIds && learners.length === 0
+    ? replicaIds
+    : [...new Set([...replicaIds, ...voters, ...learners])]
 }
 
 /** The brokers that a partition is moving to and away from. */

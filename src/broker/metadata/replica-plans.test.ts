@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { directoryOf, MetadataCluster, replicaOn } from '../../../test/support/metadata-cluster.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { OFFSETS_TOPIC } from './internal-topics.ts'
-import { reassignmentOf } from './partition-image.ts'
+import { keptReplicas, reassignmentOf } from './partition-image.ts'
 
 const THREE = [null, null, null]
 
@@ -31,6 +31,45 @@ describe('a new partition', () => {
     cluster.fence(2)
     expect([...cluster.create('a').partitions[0]!.replicas].sort()).toEqual([1, 3])
     expect(cluster.create('b', { replicationFactor: 3 }).partitions[0]!.replicas.at(-1)).toBe(2)
+  })
+})
+
+describe('a learner', () => {
+  const [voter, learner] = [replicaOn(1), replicaOn(2, 1)]
+  /** A partition that is on its way from broker 1 to broker 2. */
+  function moving(): MetadataCluster {
+    const cluster = MetadataCluster.of(THREE)
+    cluster.create('a', { partitionCount: -1, assignment: [{ index: 0, replicas: [1] }] })
+    cluster.report('a', 1)
+    cluster.move('a', [2])
+    return cluster
+  }
+
+  it('is kept, and its broker too, until the leader lets go of it', () => {
+    const cluster = moving()
+    cluster.report('a', 1, { voters: [voter], learners: [learner] })
+    cluster.move('a', [1])
+    cluster.report('a', 1, { voters: [voter], isr: [] })
+    expect(keptReplicas(cluster.partition('a'))).toContain(learner)
+    cluster.fence(2)
+    expect(cluster.submit({ kind: 'unregister-broker', brokerId: 2 }).message).toContain('has replicas of 1')
+    cluster.report('a', 1, { voters: [voter], learners: [] })
+    expect(keptReplicas(cluster.partition('a'))).toEqual([voter])
+  })
+
+  it('keeps its name when it is wanted again', () => {
+    const cluster = moving()
+    cluster.report('a', 1, { voters: [voter], learners: [learner] })
+    cluster.move('a', [1])
+    cluster.move('a', [2])
+    expect(cluster.partition('a').replicaIds).toEqual([learner])
+  })
+
+  it('is none where it was wanted no more when its leader told of it', () => {
+    const cluster = moving()
+    cluster.move('a', [1])
+    cluster.report('a', 1, { voters: [voter], learners: [learner] })
+    expect(keptReplicas(cluster.partition('a'))).toEqual([voter])
   })
 })
 

@@ -18,6 +18,7 @@ import type { MetadataEvent, ReplicaChange } from './metadata-event.ts'
 import type { MetadataState, TopicImage } from './metadata-image.ts'
 import {
   isSameList,
+  keptReplicas,
   type PartitionImage,
   type PartitionReport,
   type ReplicaAssignment,
@@ -62,16 +63,27 @@ export function planReports(
     const known = state.topicsById.get(topicId)?.partitions[index]
     const before = changes.get(topicId, index) ?? known
     if (known === undefined || before === undefined || isOlder(report, before)) continue
+    const learners = learnersOf(report, known)
     const isKnown =
       before === known &&
       known.leader === brokerId &&
       known.leaderEpoch === report.leaderEpoch &&
       known.minor === report.minor &&
       isSameList(known.voters, report.voters) &&
+      isSameList(known.learners, learners) &&
       isSameList(known.isr, report.isr)
-    if (!isKnown) changes.set(topicId, { index, ...report })
+    if (!isKnown) changes.set(topicId, { index, ...report, learners })
   }
   return changes.isEmpty ? null : { kind: 'partitions-reported', leader: brokerId, topics: changes.topics() }
+}
+
+/** The learners of a report that are still there. One that was dropped before its leader told of it may be deleted, and must never vote. */
+function learnersOf(
+  { voters, learners }: Pick<ReportedPartition, 'voters' | 'learners'>,
+  known: PartitionImage,
+): readonly ReplicaId[] {
+  const kept = keptReplicas(known)
+  return (learners ?? known.learners).filter((id) => kept.includes(id) && !voters.includes(id))
 }
 
 function isOlder(report: Place, known: Place): boolean {
@@ -148,14 +160,14 @@ function isReported({ minor }: PartitionImage): boolean {
   return minor !== -1
 }
 
-/** The names of a partition's replicas on these brokers: those that are there, or still vote, keep theirs. */
+/** The names of a partition's replicas on these brokers: those that are still kept keep theirs. */
 function changedReplicaIds(
-  { replicaIds, voters }: PartitionImage,
+  partition: PartitionImage,
   replicas: readonly number[],
   generation: number,
   state: MetadataState,
 ): ReplicaId[] {
-  const present = [...replicaIds, ...voters].filter((id) => !isLost(id, state))
+  const present = keptReplicas(partition).filter((id) => !isLost(id, state))
   return replicas.map(
     (node) => present.find((id) => nodeOfReplica(id) === node) ?? newReplicaId(node, generation, state),
   )

@@ -9,7 +9,7 @@ import type { Log } from '../../storage/log/log.ts'
 import { hasReplica } from '../metadata/broker-image.ts'
 import type { MetadataChange, TopicImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import type { PartitionImage } from '../metadata/partition-image.ts'
+import { keptReplicas, type PartitionImage } from '../metadata/partition-image.ts'
 import type { PartitionRegistry, ReplicaToOpen, TopicToOpen } from './registry.ts'
 
 const RETRY_MS = 1000
@@ -199,13 +199,14 @@ export class LocalTopics {
     return settled
   }
 
-  /** The replica of a partition that is to be here, if one is: also one that votes, and is to go when it does so no longer. */
-  #replicaToOpen({ index, replicaIds, voters, isOriginal }: PartitionImage): ReplicaToOpen[] {
+  /** The replica of a partition that is to be here, if one is: also one that votes or may come to, and is to go when that is over. */
+  #replicaToOpen(partition: PartitionImage): ReplicaToOpen[] {
+    const { index, replicaIds, isOriginal } = partition
     const { nodeId } = this.#registry
     const broker = this.#metadata.image.brokers.get(nodeId)
     const isHere = (id: ReplicaId): boolean =>
       nodeOfReplica(id) === nodeId && (broker === undefined || hasReplica(broker, id))
-    const self = replicaIds.find(isHere) ?? voters.find(isHere)
+    const self = keptReplicas(partition).find(isHere)
     return self === undefined
       ? []
       : [{ index, self, voters: isOriginal ? replicaIds : null, isPreferred: replicaIds[0] === self }]

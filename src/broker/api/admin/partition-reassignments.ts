@@ -38,13 +38,18 @@ export function alterPartitionReassignmentsHandler(
     const tooMany = tooManyPartitions(topics)
     const turn = new Turn(ports.environment)
     const deadlineMs = ports.environment.monotonicMs() + timeoutMs
+    const behind = tooMany === null ? await caughtUp(ports, timeoutMs) : null
     const responses: AlterPartitionReassignmentsResponseResponse[] = []
     for (const { name, partitions } of tooMany === null ? topics : []) {
       const answered: AlterPartitionReassignmentsResponseResponsePartition[] = []
       for (let from = 0; from < partitions.length; from += PARTITIONS_AT_ONCE) {
         const part = partitions.slice(from, from + PARTITIONS_AT_ONCE)
-        const planned = await mapInTurns(turn, part, ({ partitionIndex, replicas }) =>
-          reassignment(ports.metadata.image, name, partitionIndex, replicas, allowReplicationFactorChange),
+        const planned = await mapInTurns(
+          turn,
+          part,
+          ({ partitionIndex, replicas }) =>
+            behind ??
+            reassignment(ports.metadata.image, name, partitionIndex, replicas, allowReplicationFactorChange),
         )
         const refusals = await Promise.all(
           planned.map((one) => ('kind' in one ? change(ports, one, deadlineMs) : one)),
@@ -62,6 +67,14 @@ export function alterPartitionReassignmentsHandler(
       responses,
     }
   }
+}
+
+/** Resolves to null when this broker knows of all moves so far: where they lead, and what taking one back means, is judged here. */
+async function caughtUp({ metadata, environment }: AdminPorts, timeoutMs: number): Promise<Refusal | null> {
+  // Also a command that changes nothing is answered only when the image shows all that was decided before it.
+  const shown = metadata.submit({ kind: 'alter-configs', alterations: [], validateOnly: false })
+  const outcome = await within(environment, Math.max(1, timeoutMs), shown, TIMED_OUT)
+  return 'refused' in outcome ? [refusalCode(outcome.refused), null] : null
 }
 
 async function change(
