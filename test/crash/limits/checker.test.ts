@@ -53,4 +53,10 @@ describe('the checker of limits', () => {
     expect(rules([set(1), set(2, false), get(2)])).toEqual([])
     expect(rules([set(1), set(2, false), get(2), get(1)])).toEqual(['limit-lost'])
   })
+
+  it('lets a change of which nothing was heard come late, but only once', () => {
+    const late = [set(1, false), set(2), get(2), get(1)]
+    expect(rules(late)).toEqual([])
+    expect(rules([...late, set(3), get(1)])).toEqual(['limit-lost'])
+  })
 })

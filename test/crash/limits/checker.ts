@@ -49,14 +49,17 @@ function checkUse(name: string, asked: readonly Asked[], killsMs: readonly numbe
 }
 
 function checkSettings(name: string, asked: readonly Asked[], report: Report): void {
-  /** The values that the limit may have: what was answered last, or any that nothing was heard of since. */
-  let possible: readonly (number | null)[] = [null]
+  let last: number | null = null
+  /** Changes of which nothing was heard. Each may still be on its way between brokers, and be made once, also behind later ones. */
+  const open: (number | null)[] = []
   for (const one of asked) {
-    if (one.kind === 'set') possible = one.answeredMs === null ? [...possible, one.limit] : [one.limit]
-    else if (one.kind === 'get' && one.answeredMs !== null) {
-      if (!possible.includes(one.limit))
-        report('limit-lost', `${name} is ${one.limit}, and was set to ${possible.join(' or ')}`)
-      possible = [one.limit]
+    if (one.kind === 'set' && one.answeredMs === null) open.push(one.limit)
+    else if (one.kind === 'set') last = one.limit
+    else if (one.kind === 'get' && one.answeredMs !== null && one.limit !== last) {
+      const place = open.indexOf(one.limit)
+      if (place !== -1) open.splice(place, 1)
+      else report('limit-lost', `${name} is ${one.limit}, and was set to ${[last, ...open].join(' or ')}`)
+      last = one.limit
     }
   }
 }
