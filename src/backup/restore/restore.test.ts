@@ -137,4 +137,32 @@ describe('a restored cluster', () => {
       await expect(backups.restore(undefined, filled)).rejects.toMatchObject({ fault: 'no-space' })
     }
   })
+
+  it('says so too wherever in its work the disk becomes full, and no broker takes what is left', async () => {
+    const broker = await MemoryBroker.start()
+    const client = await broker.connect()
+    await broker.createTopic(client, 'orders', {}, 2)
+    for (const index of [0, 1]) await produce(client, 'orders', batchOf(['a', 'b', 'c']), { index })
+    const partitions = [{ partitionIndex: 0, offset: 2 }]
+    await client.call('DeleteRecords', 2, { topics: [{ name: 'orders', partitions }], timeoutMs: 10_000 })
+    const backups = await backUp(broker)
+    const { operationCount } = await backups.restore()
+    let refusedCount = 0
+    for (let fullFrom = 0; fullFrom < operationCount; fullFrom++) {
+      const disk = new MemoryFileSystem()
+      disk.onOperation = ({ kind, index }) => (kind === 'write' && index >= fullFrom ? 'no-space' : null)
+      const outcome = await backups.restore(undefined, disk).catch((error: unknown) => error)
+      // Nothing was left to be written.
+      if (outcome === disk) continue
+      expect(outcome).toMatchObject({
+        fault: 'no-space',
+        message: expect.stringContaining('too little room'),
+      })
+      disk.onOperation = null
+      if ((await disk.stat('/data/meta.properties')) !== null)
+        await expect(openDirectory(disk)).rejects.toThrow(/a restore was broken off/)
+      refusedCount++
+    }
+    expect(refusedCount).toBeGreaterThan(operationCount / 2)
+  })
 })

@@ -24,6 +24,7 @@ import { readExtents } from '../repository/pack.ts'
 import { PackReader } from '../repository/pack-reader.ts'
 import { keyOf, LiveExtents } from '../repository/pack-upkeep.ts'
 import { type ObjectStore, StoreError } from '../store/object-store.ts'
+import { impatientDisk, isForLackOfRoom } from './impatient-disk.ts'
 import { RestoredLog } from './restored-log.ts'
 import { applyBatch, newMetadata } from './restored-metadata.ts'
 import { wholeBatches } from './whole-batches.ts'
@@ -64,6 +65,14 @@ interface Restored {
  * of a restore that was broken off. @throws StoreError, StorageError
  */
 export async function restoreBackup(settings: RestoreSettings): Promise<Restored> {
+  try {
+    return await restoreTo({ ...settings, fileSystem: impatientDisk(settings.fileSystem) })
+  } catch (error) {
+    throw isForLackOfRoom(error) ? tooSmall(settings.path, settings.backup.byteLength) : error
+  }
+}
+
+async function restoreTo(settings: RestoreSettings): Promise<Restored> {
   const { fileSystem, path, environment, logger, nodeId } = settings
   await beginRestore(fileSystem, path)
   const { state, byteLength } = await metadataOf(settings)
