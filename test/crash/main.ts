@@ -40,6 +40,7 @@ const HELP = `npm run crash -- [options]
   --server millrace|kafka  which broker (default millrace; system, limits, counters, due, webhooks: that alone)
   --brokers N              a cluster of so many: one of them is killed, or now and then all (default 1; not for system, limits, due, webhooks)
   --secure                 records, exactly-once on a cluster: its brokers know each other by certificates, and clients log in, over TLS
+  --kills                  drain, drill: brokers are killed meanwhile, drains called off and backups killed
   --spare-broker           exactly-once: only the copiers are killed
   --careless               exactly-once with offsets beside the transactions: it has to be found out
   --mutants                releases: next releases that use their level before it is finalised; each has to be found out
@@ -55,6 +56,7 @@ const { values } = parseArgs({
     partitions: { type: 'string', default: '100' },
     secure: { type: 'boolean', default: false },
     'spare-broker': { type: 'boolean', default: false },
+    kills: { type: 'boolean', default: false },
     careless: { type: 'boolean', default: false },
     mutants: { type: 'boolean', default: false },
     keep: { type: 'boolean', default: false },
@@ -133,10 +135,11 @@ async function system(plan: CopyPlan): Promise<readonly Violation[]> {
   return report.violations
 }
 
-async function drain({ rounds, python, log }: CopyPlan): Promise<readonly Violation[]> {
+async function drain({ rounds, seed, python, log }: CopyPlan): Promise<readonly Violation[]> {
   const report = await runDrains({
     ...{ directory, rounds, python, log: log ?? console.log },
     partitions: Number(values.partitions),
+    killSeed: values.kills ? seed : null,
   })
   const { drainsMs, acknowledged, consumed, waitMsMax, violations } = report
   console.log(
@@ -183,7 +186,7 @@ async function webhooks(plan: CopyPlan): Promise<readonly Violation[]> {
 }
 
 async function drill(plan: CopyPlan): Promise<readonly Violation[]> {
-  const { violations, backups, partitions, bytes } = await runDrill({ ...plan, directory })
+  const { violations, backups, partitions, bytes } = await runDrill({ ...plan, directory }, values.kills)
   console.log(`${backups} backups restored; ${partitions} partitions with ${bytes} bytes compared`)
   console.log(
     violations.length === 0 ? 'every restored cluster is as the first one was' : 'promises were broken',

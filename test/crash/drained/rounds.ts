@@ -1,6 +1,8 @@
 import { BrokerCluster } from '../../support/broker-cluster.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { sayTo } from '../../support/say.ts'
+import { seededRandom } from '../../support/seeded-random.ts'
+import { sleep } from '../../support/turns.ts'
 import { checkHistory } from '../checker.ts'
 import { readFinalLog } from '../harness.ts'
 import type { CrashEvent } from '../history.ts'
@@ -20,6 +22,8 @@ interface DrainPlan {
   readonly directory: string
   readonly rounds: number
   readonly partitions: number
+  /** Decides when brokers are killed meanwhile; null: none is. */
+  readonly killSeed?: number | null
   readonly python: string | null
   readonly log: (line: string) => void
 }
@@ -41,6 +45,32 @@ const GROUP = 'drained-group'
 /** Few enough for brokers that have just started and share two processors: each record is a batch, and each batch is synced three times. */
 const RECORDS_PER_TICK = 4
 const SETTINGS = { 'log.segment.bytes': '1048576', 'offsets.topic.num.partitions': '3' }
+
+/** A move takes about so long to begin and end. */
+const MOVE_MS = 2_000
+
+/** Kills a broker while one is drained, which is called off half the time and begun again, and starts that broker again. */
+async function disturb(
+  cluster: BrokerCluster,
+  id: number,
+  random: () => number,
+  say: (line: string) => Promise<string>,
+): Promise<string> {
+  await say(`broker drain ${id}`)
+  await sleep(random() * MOVE_MS)
+  const isCalledOff = random() < 0.5
+  if (isCalledOff) {
+    await say(`broker drain ${id} --cancel`)
+    await sleep(random() * MOVE_MS)
+    await say(`broker drain ${id}`)
+    await sleep(random() * MOVE_MS)
+  }
+  const victim = 1 + Math.floor(random() * BROKERS)
+  await cluster.kill(victim)
+  await sleep(random() * MOVE_MS)
+  await cluster.start(victim)
+  return `the drain of broker ${id} ${isCalledOff ? 'was called off and begun again' : 'began'}; broker ${victim} was killed`
+}
 
 /** The time for which records wait to be acknowledged. */
 class Waits {
@@ -100,9 +130,11 @@ export async function runDrains(plan: DrainPlan): Promise<DrainReport> {
       : librdkafkaConsumer(target, GROUP, python))
     await history.progress(producers)
     const drainsMs: number[] = []
+    const random = typeof plan.killSeed === 'number' ? seededRandom(plan.killSeed) : null
     for (let round = 0; round < plan.rounds; round++) {
       const id = BROKERS - (round % BROKERS)
       const beganMs = performance.now()
+      if (random !== null) plan.log(await disturb(cluster, id, random, say))
       await say(`broker drain ${id} --wait 10m`)
       drainsMs.push(performance.now() - beganMs)
       const [share] = JSON.parse(`[${(await say(`broker describe ${id} --json`)).trim()}]`)

@@ -47,11 +47,50 @@ async function millrace(...words: readonly string[]): Promise<string> {
   return stdout
 }
 
+/** The surroundings of a backup that is disturbed. */
+interface Disturbance {
+  readonly cluster: BrokerCluster
+  readonly random: () => number
+  /** How long a backup takes that is left alone. */
+  readonly backupMs: number
+  readonly log: OwnCrashPlan['log']
+}
+
+/** Kills a broker, or the backup itself, at some moment of it. One that fails must say why, and is taken again. Resolves to what it has printed. */
+async function disturbed(
+  words: readonly string[],
+  { cluster, random, backupMs, log }: Disturbance,
+): Promise<string> {
+  const afterMs = random() * backupMs
+  const victim = Math.floor(random() * (BROKERS + 1))
+  const taking = outcomeOf(
+    process.execPath,
+    [builtFile('bin/millrace.cjs'), ...words],
+    victim === 0 ? { timeoutMs: afterMs } : {},
+  )
+  if (victim > 0) {
+    await sleep(afterMs)
+    await cluster.kill(victim)
+    await cluster.start(victim)
+  }
+  const { code, stdout, stderr } = await taking
+  log?.(
+    `${victim === 0 ? 'the backup' : `broker ${victim}`} was killed after ${afterMs.toFixed(0)} ms: ${code === 0 ? 'it was taken' : stderr.trim() || 'it was not taken'}`,
+  )
+  if (code === 0) return stdout
+  if (victim > 0 && !stderr.startsWith('{"error":'))
+    throw new Error(`the backup ended with ${code}: ${stderr}`)
+  return await millrace(...words)
+}
+
 /**
  * Backs up a cluster `rounds` times under load, with transactions, a group and counters, kills all of its brokers at once, and restores each of the
- * backups. What a restored cluster has must be what the first one had at that moment, and fit together.
+ * backups. What a restored cluster has must be what the first one had at that moment, and fit together. `hasKills`: each backup but the first is disturbed.
  */
-export async function runDrill({ directory, rounds, seed, log }: OwnCrashPlan): Promise<DrillReport> {
+export async function runDrill(
+  { directory, rounds, seed, log }: OwnCrashPlan,
+  hasKills = false,
+): Promise<DrillReport> {
   const random = seededRandom(seed)
   const place = join(directory, 'backups')
   const ports = await freePorts(3 * BROKERS)
@@ -72,20 +111,18 @@ export async function runDrill({ directory, rounds, seed, log }: OwnCrashPlan): 
     const adders = new Adders(addresses, random)
     const load = await CopyLoad.start(bootstrap, random)
     adders.start()
+    let backupMs = 0
     while (taken.length < rounds) {
       await sleep(random() * LOAD_MS_MAX)
       const before = load.acknowledged
       const http = addresses[taken.length % BROKERS]!
-      const said = await millrace(
-        'backup',
-        'create',
-        place,
-        '--bootstrap',
-        bootstrap,
-        '--http',
-        http,
-        '--json',
-      )
+      const words = ['backup', 'create', place, '--bootstrap', bootstrap, '--http', http, '--json']
+      const isDisturbed = hasKills && taken.length > 0
+      const beganMs = performance.now()
+      const said = isDisturbed
+        ? await disturbed(words, { cluster, random, backupMs, log })
+        : await millrace(...words)
+      if (!isDisturbed) backupMs = performance.now() - beganMs
       const { takenAt } = JSON.parse(said) as { readonly takenAt: string }
       taken.push({ takenAt, before })
       log?.(`backup ${taken.length} of ${rounds}: ${said.trim()}`)
@@ -136,7 +173,7 @@ async function tryBackup({ directory, place, original, index, takenAt, before }:
   const broker = await startBroker({ dataDirectory, settings: { 'http.listener': http } })
   const restored = await openCluster(broker.bootstrap)
   try {
-    const logs = await compareLogs(original, restored, await partitionsOf(place, index))
+    const logs = await compareLogs(original, restored, await partitionsOf(place, takenAt))
     const copies = await checkCopies(restored, before)
     return { ...logs, violations: [...logs.violations, ...copies, ...(await checkCounters(http))] }
   } finally {
@@ -145,8 +182,9 @@ async function tryBackup({ directory, place, original, index, takenAt, before }:
   }
 }
 
-async function partitionsOf(place: string, index: number): Promise<readonly BackedPartition[]> {
+async function partitionsOf(place: string, takenAt: string): Promise<readonly BackedPartition[]> {
   const repository = new Repository(await openStore(place, {}, systemEnvironment))
-  const [backup] = await repository.read([(await repository.heads())[index]!])
+  const heads = (await repository.heads()).filter(({ takenAtMs }) => takenAtMs === Date.parse(takenAt))
+  const [backup] = await repository.read(heads)
   return backup!.partitions.filter(({ topic }) => topic !== METADATA_TOPIC)
 }
