@@ -3,7 +3,12 @@ import type { BrokerDuty } from '../../src/base/broker-duty.ts'
 import { planBalance } from '../../src/broker/metadata/balance-plan.ts'
 import { brokerDuties, giveDuty } from '../../src/client/broker-duties.ts'
 import { ClientError } from '../../src/client/client-error.ts'
-import { type BrokerDescription, brokersOf, describeLogDirectories } from '../../src/client/cluster-admin.ts'
+import {
+  type BrokerDescription,
+  brokersOf,
+  describeLogDirectories,
+  metadataVoters,
+} from '../../src/client/cluster-admin.ts'
 import { copiedParts, movesUnderWay, reassign } from '../../src/client/reassignments.ts'
 import { electLeaders } from '../../src/client/replica-admin.ts'
 import { delay } from '../../src/client/retry.ts'
@@ -20,6 +25,8 @@ import { carryOutPlan, untilBalanced } from './cluster-rebalance.ts'
 const LOOK_MS = 500
 /** The time after which partitions that the cluster does not move have no other place. */
 const STUCK_MS = 5000
+/** The time in which another broker takes over a vote on the metadata, with much to spare. */
+const VOTE_MS_MAX = 30_000
 
 /** The options of the commands that give a broker less to do, or nothing. */
 interface DutyOptions {
@@ -104,6 +111,7 @@ async function brokerDrain(
   if (options.dryRun === true) return showShare(session, id, fenced)
   await giveDuty(cluster, id, duty)
   if (waitMs !== null) await untilNone(session, waitMs, 'draining', () => replicasOn(session, id), id)
+  if (waitMs !== null && duty === 'leaving') await untilNoVoter(session, id)
   const next =
     duty === 'leaving'
       ? fenced
@@ -112,6 +120,19 @@ async function brokerDrain(
       : '--cancel takes it back'
   const state = waitMs === null ? 'gives all that it has to others' : 'has nothing left'
   return tell(session, id, duty, `broker ${id} ${state}: ${next}`)
+}
+
+/** Waits until the metadata are decided without a broker that has nothing left. Throws CliError. */
+async function untilNoVoter({ cluster, io: { environment } }: Session, id: number): Promise<void> {
+  const endMs = environment.monotonicMs() + VOTE_MS_MAX
+  while ((await metadataVoters(cluster)).includes(id)) {
+    if (environment.monotonicMs() > endMs)
+      throw new CliError(
+        `broker ${id} still votes on the metadata, and no other takes over: do not stop it yet`,
+        EXIT_FAILED,
+      )
+    await delay(environment, LOOK_MS)
+  }
 }
 
 async function isMember({ cluster }: Session, id: number): Promise<boolean> {

@@ -15,6 +15,7 @@ import type { Io } from '../io.ts'
 import { type DumpOptions, logDump } from '../log-dump.ts'
 import { parseCount, parseOffset } from '../parse.ts'
 import { formatBytes, Progress } from '../progress.ts'
+import { reportedEpochsIn } from '../reported-epochs.ts'
 import type { Wiring } from '../wiring.ts'
 
 /** The options of `log check`. */
@@ -151,8 +152,17 @@ async function goOnWithoutOthers(
       return { topic, partition, endOffset, without: nodesOf(group) }
     })
     const user = io.variables['SUDO_USER'] ?? io.variables['USER'] ?? 'unknown'
+    const epochs = await reportedEpochsIn(fileSystem, directory)
     await noteRecovery(fileSystem, directory, { atMs: io.environment.wallMs(), user, partitions })
-    await goOnAlone(fileSystem, directory, copies)
+    await goOnAlone(
+      fileSystem,
+      directory,
+      copies.map(({ group, endOffset }) => ({
+        group,
+        endOffset,
+        knownTerm: epochs.of(group.topicId, group.partition),
+      })),
+    )
   }
   const gone = new Set<number>()
   for (const { topic, partition, group, endOffset } of copies) {

@@ -153,6 +153,17 @@ function logDirectory(brokerId: number, result: DescribeLogDirsResponse['results
   }
 }
 
+/** The brokers that vote on the metadata (KIP-595). Throws KafkaError. */
+export function metadataVoters(cluster: Cluster): Promise<readonly number[]> {
+  return cluster.retrying({}, async () => {
+    const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
+    const answer = await cluster.controller('DescribeQuorum', { topics })
+    const quorum = answer.topics[0]?.partitions[0]
+    throwOnError(quorum?.errorCode ?? answer.errorCode, 'describe the voters of the metadata')
+    return quorum?.currentVoters.map(({ replicaId }) => replicaId) ?? []
+  })
+}
+
 /** Makes the cluster forget a broker that has gone for good. Throws KafkaError. */
 export async function unregisterBroker(cluster: Cluster, brokerId: number): Promise<void> {
   await cluster.retrying({}, async () => {

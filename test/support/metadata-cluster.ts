@@ -94,7 +94,12 @@ export class MetadataCluster {
   }
 
   /** The report of a broker that leads a partition: what is not said is as the metadata wants it. */
-  report(name: string, leader: number, rest: Partial<PartitionImage> = {}) {
+  report(
+    name: string,
+    leader: number,
+    rest: Partial<PartitionImage> = {},
+    generation = this.state.given.generation,
+  ) {
     const { id } = this.state.topics.get(name)!
     const { index, replicas, replicaIds } = this.partition(name, rest.index)
     const { leaderEpoch = 1, minor = 0, voters = replicaIds, isr = replicas, learners } = rest
@@ -102,6 +107,7 @@ export class MetadataCluster {
       kind: 'report-partitions',
       brokerId: leader,
       brokerEpoch: this.state.brokers.get(leader)!.epoch,
+      generation,
       partitions: [{ topicId: id, partition: index, leaderEpoch, minor, voters, learners, isr }],
     })
   }

@@ -2,6 +2,7 @@ import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { nodeOfReplica, type ReplicaId } from '../../base/replica-id.ts'
 import { allVoters, isQuorum, type Voters } from '../../raft/quorum.ts'
+import { votingBrokers } from '../metadata/broker-duty.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { metadataVotersOf } from '../metadata/metadata-voters.ts'
 import type { Consensus } from '../partition/consensus.ts'
@@ -52,7 +53,10 @@ export class LeavingVoters {
 
   /** The replicas that should vote; see metadataVotersOf. For the leader of the metadata. */
   wanted(): readonly ReplicaId[] {
-    return this.#successors() ?? metadataVotersOf(this.#metadata.image, this.#consensus.voters.current)
+    return (
+      this.#successors() ??
+      metadataVotersOf(votingBrokers(this.#metadata.image), this.#consensus.voters.current)
+    )
   }
 
   /** Resolves when the metadata can be decided without this broker, or when that is not to be had. */
@@ -104,7 +108,7 @@ export class LeavingVoters {
     if (old !== null || current.length === 1 || areEnough(voters, this.#stays)) return null
     // Without those who leave nothing can be changed any more: it is too late.
     if (!areEnough(voters, this.#isThere)) return null
-    const brokers = new Map(this.#metadata.image.brokers)
+    const brokers = new Map(votingBrokers(this.#metadata.image).brokers)
     for (const [id, broker] of brokers) if (!this.#stays(id)) brokers.set(id, { ...broker, isFenced: true })
     const successors = metadataVotersOf({ brokers }, current)
     return areEnough({ current: successors, old: null }, this.#stays) ? successors : null

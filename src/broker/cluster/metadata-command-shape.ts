@@ -119,6 +119,7 @@ const COMMANDS: { readonly [Kind in MetadataCommand['kind']]: Shape<Fields<Kind>
   'report-partitions': objectOf<Fields<'report-partitions'>>({
     brokerId: node,
     brokerEpoch: whole(-1),
+    generation: either(oneOf(undefined), whole(0)),
     partitions: listOf(
       objectOf({
         topicId: isUuid,

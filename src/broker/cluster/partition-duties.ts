@@ -133,12 +133,16 @@ export class PartitionDuties {
   #pursue(partition: Partition): void {
     const { topicId, index, replica } = partition
     const known = this.#metadata.image.topicsById.get(topicId)?.partitions[index]
+    if (known === undefined) {
+      this.#moving.delete(partition)
+      return
+    }
     // Else its broker may have heard already that it is wanted no more, and have deleted it (ADR 32).
     const mayVote = (id: ReplicaId): boolean =>
-      this.#reports.isTold(partition) &&
-      known?.leaderEpoch === replica.leaderEpoch &&
-      known.learners.includes(id)
-    if (known === undefined || this.#voters.pursue(replica.consensus, known.replicaIds, { mayVote }))
-      this.#moving.delete(partition)
+      known.leaderEpoch === replica.leaderEpoch && known.learners.includes(id)
+    const isDone = this.#voters.pursue(replica.consensus, known.replicaIds, { mayVote })
+    // Until the metadata have let go of it: a report does not count for that where other replicas were changed meanwhile.
+    if (known.learners.some((id) => !known.replicaIds.includes(id))) this.#report(partition)
+    else if (isDone) this.#moving.delete(partition)
   }
 }

@@ -15,7 +15,7 @@ it('a replica is reported for as long as its vote may be needed, though others a
   const environment = new ManualEnvironment()
   let reported: readonly string[] = []
   const metadata = {
-    image: { nodeId: 1 },
+    image: { nodeId: 1, given: { generation: 0 } },
     brokerEpoch: 1,
     submit: async ({ partitions: [report] }: { partitions: { voters: readonly string[] }[] }) => {
       reported = report!.voters
@@ -50,7 +50,11 @@ it('a partition that was led here is told to be without a leader only while the 
   const known = { leader: 2, leaderEpoch: 3, minor: 1, voters: ['1', '2'] }
   const submitted: unknown[] = []
   const metadata = {
-    image: { nodeId: 2, topicsById: new Map([[partition.topicId, { partitions: [known] }]]) },
+    image: {
+      nodeId: 2,
+      given: { generation: 0 },
+      topicsById: new Map([[partition.topicId, { partitions: [known] }]]),
+    },
     brokerEpoch: 1,
     submit: async ({ partitions }: { partitions: readonly unknown[] }) => {
       submitted.push(...partitions)

@@ -1,6 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
 import { nodeOfReplica } from '../../base/replica-id.ts'
-import { allVoters } from '../../raft/quorum.ts'
 import type { ReportedPartition } from '../metadata/metadata-command.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
@@ -19,8 +18,6 @@ export class PartitionReports {
   readonly #environment: Environment
   /** Partitions to report, and whether they are to be told to be without a leader, if they are not led here again. */
   readonly #due = new Map<Partition, { readonly isOrphan: boolean }>()
-  /** Partitions whose report is under way. */
-  #sent: ReadonlySet<Partition> = new Set()
   #isWaiting = false
   #retryMs = RETRY_MS_MIN
   #isClosed = false
@@ -38,11 +35,6 @@ export class PartitionReports {
   add(partition: Partition, isOrphan = false): void {
     this.#due.set(partition, { isOrphan })
     this.#reportIn(GATHER_MS)
-  }
-
-  /** Whether the metadata that this broker has show all that it has had to say of a partition. */
-  isTold(partition: Partition): boolean {
-    return !this.#due.has(partition) && !this.#sent.has(partition)
   }
 
   #reportIn(delayMs: number): void {
@@ -66,14 +58,13 @@ export class PartitionReports {
       return isOrphan ? orphanOf(partition, image) : []
     })
     if (partitions.length === 0 || this.#isClosed) return true
-    this.#sent = new Set(some.map(([partition]) => partition))
     const outcome = await this.#metadata.submit({
       kind: 'report-partitions',
       brokerId: image.nodeId,
       brokerEpoch,
+      generation: image.given.generation,
       partitions,
     })
-    this.#sent = new Set()
     if (!('refused' in outcome) && outcome.errorCode === 0) return true
     for (const [partition, how] of some) if (!this.#due.has(partition)) this.#due.set(partition, how)
     return false
@@ -93,10 +84,11 @@ function orphanOf({ topicId, index }: Partition, { nodeId, topicsById }: Metadat
 
 /** The report names every replica whose vote may still be needed: a broker deletes one that is neither wanted, a voter nor a learner. */
 function reportOf({ topicId, index, replica }: Partition): ReportedPartition {
-  const { committedMark, followers } = replica.consensus
+  const { committedMark, followers, self } = replica.consensus
   const { minor } = committedMark
-  const voters = allVoters({ current: committedMark.voters, old: committedMark.oldVoters })
-  const learners = followers.filter((follower) => !voters.includes(follower))
+  const voters = committedMark.oldVoters ?? committedMark.voters
+  const next = committedMark.voters.includes(self) ? [self, ...followers] : followers
+  const learners = next.filter((id) => !voters.includes(id))
   const isr = replica.inSync.map(nodeOfReplica)
   return { topicId, partition: index, leaderEpoch: replica.leaderEpoch, minor, voters, learners, isr }
 }

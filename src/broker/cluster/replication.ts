@@ -7,6 +7,7 @@ import { Heartbeats } from '../../raft/beats/heartbeats.ts'
 import type { Held, Message, Mismatch } from '../../raft/messages.ts'
 import { hasReplica } from '../metadata/broker-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { keptReplicas } from '../metadata/partition-image.ts'
 import type { Consensus, ReplicaNetwork } from '../partition/consensus.ts'
 import { CopyPace } from '../partition/copy-pace.ts'
 import { FIRST_FREE_KIND, type Frame } from '../peers/frame.ts'
@@ -144,7 +145,7 @@ export class Replication implements ReplicaNetwork, HeldCommits {
     const known = image?.topicsById.get(topicId)?.partitions[partition]
     const broker = image?.brokers.get(nodeOfReplica(voter))
     if (known === undefined || broker === undefined || hasReplica(broker, voter)) return false
-    return known.replicaIds.includes(self) || known.voters.includes(self)
+    return keptReplicas(known).includes(self)
   }
 
   mayCommit(replica: Consensus): boolean {

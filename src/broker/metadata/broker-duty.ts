@@ -1,8 +1,10 @@
 import { type BrokerDuty, DUTY_OPTIONS } from '../../base/broker-duty.ts'
 import { splitList } from '../../base/options.ts'
+import { nodeOfReplica } from '../../base/replica-id.ts'
 import type { BrokerImage } from './broker-image.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 import type { MetadataImage } from './metadata-image.ts'
+import { keptReplicas } from './partition-image.ts'
 
 type Duties = ReadonlyMap<number, BrokerDuty>
 
@@ -25,6 +27,28 @@ export function dutiesOf(image: Pick<MetadataImage, 'brokerConfigs'>): Duties {
 export function isToBeEmpty(duties: Duties, id: number): boolean {
   const duty = duties.get(id)
   return duty === 'draining' || duty === 'leaving'
+}
+
+/** The number of partitions of which a broker has to keep a replica. */
+export function keptCountOn(id: number, { topics }: Pick<MetadataImage, 'topics'>): number {
+  let count = 0
+  for (const { partitions } of topics.values())
+    for (const partition of partitions)
+      if (keptReplicas(partition).some((kept) => nodeOfReplica(kept) === id)) count++
+  return count
+}
+
+/**
+ * The brokers that may vote on the metadata: not one that is to leave and has nothing left, which is about to be stopped for good. Before that it
+ * keeps its vote, since it may never get rid of its replicas, and a cluster of three would go on with a single voter.
+ */
+export function votingBrokers(
+  image: Pick<MetadataImage, 'brokers' | 'brokerConfigs' | 'topics'>,
+): Pick<MetadataImage, 'brokers'> {
+  const brokers = new Map(image.brokers)
+  for (const [id, duty] of dutiesOf(image))
+    if (duty === 'leaving' && keptCountOn(id, image) === 0) brokers.delete(id)
+  return { brokers }
 }
 
 /** The brokers as the placement of replicas looks at them: one that is to have less is as one that is not heard. */

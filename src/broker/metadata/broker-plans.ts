@@ -1,11 +1,10 @@
-import { nodeOfReplica } from '../../base/replica-id.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { keptCountOn } from './broker-duty.ts'
 import type { BrokerImage } from './broker-image.ts'
 import { firstLevels, releaseFault } from './features.ts'
 import type { CommandOf, OutcomeOf, Refused } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 import type { MetadataState } from './metadata-image.ts'
-import { keptReplicas } from './partition-image.ts'
 
 /** The largest number of a broker: it is an int32 on the wire. */
 const BROKER_ID_MAX = 2 ** 31 - 1
@@ -132,10 +131,7 @@ export function planUnregistration(brokerId: number, state: MetadataState): Meta
   const refused = (message: string): Refused => ({ errorCode: ERROR_CODES.INVALID_REQUEST, message })
   if (!broker.isFenced)
     return refused(`Broker ${brokerId} runs, or has stopped just now: it is to be missed for a while first`)
-  let count = 0
-  for (const { partitions } of state.topics.values())
-    for (const partition of partitions)
-      if (keptReplicas(partition).some((id) => nodeOfReplica(id) === brokerId)) count++
+  const count = keptCountOn(brokerId, state)
   if (count > 0)
     return refused(`Broker ${brokerId} has replicas of ${count} partition(s): they are to be moved first`)
   return { kind: 'broker-unregistered', brokerId }

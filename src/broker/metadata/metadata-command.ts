@@ -123,6 +123,8 @@ export type MetadataCommand =
       readonly kind: 'report-partitions'
       readonly brokerId: number
       readonly brokerEpoch: number
+      /** That of the last change of replicas that the broker knew of. Absent, or not the last one: it lets go of no learner. */
+      readonly generation?: number | undefined
       readonly partitions: readonly ReportedPartition[]
     }
   | {

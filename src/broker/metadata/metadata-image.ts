@@ -58,6 +58,8 @@ export type MetadataChange =
 
 /** The cluster's metadata for readers: what is committed, to be looked at synchronously. */
 export interface MetadataImage {
+  /** The greatest numbers that were given to brokers, registrations and names of replicas. */
+  readonly given: GivenNumbers
   readonly clusterId: string
   readonly nodeId: number
   readonly topics: ReadonlyMap<string, TopicImage>
@@ -109,7 +111,6 @@ export class MetadataState implements MetadataImage {
   readonly access = new Map<string, ReadonlyMap<string, string>>()
   readonly #namesByCollisionKey = new Map<string, Set<string>>()
   readonly #replicaIds = new Map<ReplicaId, ReplicaId>()
-  /** The greatest numbers that were given to brokers, registrations and names of replicas. */
   given: GivenNumbers = { brokerId: 0, brokerEpoch: -1, generation: 0 }
 
   constructor(clusterId: string, nodeId: number) {

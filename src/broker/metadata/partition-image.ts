@@ -19,6 +19,7 @@ export interface PartitionImage {
   readonly leaderEpoch: number
   /** The place of the voters' mark within the epoch; -1: no leader has reported yet. */
   readonly minor: number
+  /** While a change of them is under way those of before it: the others are among the learners. */
   readonly voters: readonly ReplicaId[]
   /**
    * The replicas that the leader fills and may make voters at any time, without another word. Their brokers keep them until it reports that
@@ -104,12 +105,19 @@ interface Reassignment {
   readonly removing: readonly number[]
 }
 
-/** The move of a partition that is under way (KIP-455); null: its voters are on the brokers that are wanted. */
-export function reassignmentOf({ replicas, replicaIds, voters }: PartitionImage): Reassignment | null {
-  if (voters === replicaIds) return null
+/** The move of a partition that is under way (KIP-455); null: it is on the brokers that are wanted, and can come to depend on no other. */
+export function reassignmentOf({
+  replicas,
+  replicaIds,
+  voters,
+  learners,
+}: PartitionImage): Reassignment | null {
+  if (voters === replicaIds && learners.length === 0) return null
   const present = voters.map(nodeOfReplica)
   const adding = replicas.filter((node) => !present.includes(node))
-  const removing = present.filter((node) => !replicas.includes(node))
+  const removing = [...new Set([...present, ...learners.map(nodeOfReplica)])].filter(
+    (node) => !replicas.includes(node),
+  )
   return adding.length + removing.length === 0 ? null : { adding, removing }
 }
 

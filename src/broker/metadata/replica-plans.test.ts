@@ -57,6 +57,23 @@ describe('a learner', () => {
     expect(keptReplicas(cluster.partition('a'))).toEqual([voter])
   })
 
+  it('stays whenever a report comes that was made before its leader knew of it', () => {
+    const cluster = moving()
+    const { generation } = cluster.state.given
+    cluster.report('a', 1, { voters: [voter], learners: [learner] })
+    cluster.report('a', 1, { voters: [voter], learners: [] }, generation)
+    cluster.move('a', [1])
+    cluster.report('a', 1, { voters: [voter], learners: [] }, generation)
+    expect(cluster.partition('a').learners).toEqual([learner])
+  })
+
+  it('is a replica that is being removed once its move is called off', () => {
+    const cluster = moving()
+    cluster.report('a', 1, { voters: [voter], learners: [learner] })
+    cluster.move('a', [1])
+    expect(reassignmentOf(cluster.partition('a'))).toEqual({ adding: [], removing: [2] })
+  })
+
   it('keeps its name when it is wanted again', () => {
     const cluster = moving()
     cluster.report('a', 1, { voters: [voter], learners: [learner] })

@@ -48,7 +48,7 @@ function newReplicaId(node: number, generation: number, { brokers }: MetadataSta
 
 /** The event of what leaders report. What is older than what is known, and what changes nothing, is left out; null: all of it. */
 export function planReports(
-  { brokerId, brokerEpoch, partitions }: CommandOf<'report-partitions'>,
+  { brokerId, brokerEpoch, generation, partitions }: CommandOf<'report-partitions'>,
   state: MetadataState,
 ): MetadataEvent | Refused | null {
   const refusal = epochRefusal(brokerId, brokerEpoch, state)
@@ -63,7 +63,7 @@ export function planReports(
     const known = state.topicsById.get(topicId)?.partitions[index]
     const before = changes.get(topicId, index) ?? known
     if (known === undefined || before === undefined || isOlder(report, before)) continue
-    const learners = learnersOf(report, known)
+    const learners = learnersOf(report, known, generation === state.given.generation)
     const isKnown =
       before === known &&
       known.leader === brokerId &&
@@ -77,13 +77,20 @@ export function planReports(
   return changes.isEmpty ? null : { kind: 'partitions-reported', leader: brokerId, topics: changes.topics() }
 }
 
-/** The learners of a report that are still there. One that was dropped before its leader told of it may be deleted, and must never vote. */
+/**
+ * The learners after a report. One that was dropped before its leader told of it may be deleted, and must never vote. One goes only when it is
+ * not wanted, by a report that `isCurrent`: made since replicas were changed last. So reports may come late, and in any order.
+ */
 function learnersOf(
   { voters, learners }: Pick<ReportedPartition, 'voters' | 'learners'>,
   known: PartitionImage,
+  isCurrent: boolean,
 ): readonly ReplicaId[] {
-  const kept = keptReplicas(known)
-  return (learners ?? known.learners).filter((id) => kept.includes(id) && !voters.includes(id))
+  const mayGo = (id: ReplicaId): boolean =>
+    isCurrent && learners !== undefined && !known.replicaIds.includes(id)
+  const isLearner = (id: ReplicaId): boolean =>
+    learners?.includes(id) === true || (known.learners.includes(id) && !mayGo(id))
+  return keptReplicas(known).filter((id) => isLearner(id) && !voters.includes(id))
 }
 
 function isOlder(report: Place, known: Place): boolean {

@@ -121,8 +121,13 @@ export class LocalTopics {
         return
       case 'replicas-changed':
       case 'partitions-reported':
+        // An opening that is under way goes by what was wanted when it began.
         for (const { topic, partitions } of change.topics)
-          if (!partitions.every((index) => this.#isPartitionOpen(topic, index))) this.#open(topic)
+          if (
+            this.#opening.has(topic.id) ||
+            !partitions.every((index) => this.#isPartitionOpen(topic, index))
+          )
+            this.#open(topic)
         return
       case 'topic-deleted':
         this.#registry.forget(change.topic.id)

@@ -17,6 +17,8 @@ interface OnlyCopy {
   readonly group: JournalGroup
   /** Where the log ends: all of it is whole. */
   readonly endOffset: number
+  /** The greatest term that the partition is known to have had elsewhere: a copy on a new disk has heard of none. */
+  readonly knownTerm?: number
 }
 
 /** The other voters of a log, before and after a change of them that is under way. */
@@ -52,9 +54,9 @@ export async function goOnAlone(
 ): Promise<void> {
   const health = new DirectoryHealth()
   const journal = await Journal.open({ fileSystem, environment: systemEnvironment, health, directory })
-  for (const { group, endOffset } of copies) {
+  for (const { group, endOffset, knownTerm = 0 } of copies) {
     const { ref, replicaId } = group
-    const term = Math.max(group.term, group.marks.last().term) + TERMS_SKIPPED
+    const term = Math.max(group.term, group.marks.last().term, knownTerm) + TERMS_SKIPPED
     const mark = { term, minor: 0, startOffset: endOffset, voters: [replicaId], oldVoters: null }
     journal.append({ type: 'hard-state', ref, term, votedFor: null })
     journal.append({ type: 'mark', ref, mark, dropsEmpty: false })
