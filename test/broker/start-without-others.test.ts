@@ -1,4 +1,6 @@
 import { expect, it } from 'vitest'
+import { METADATA_TOPIC } from '../../src/broker/metadata/internal-topics.ts'
+import { createTopics } from '../support/data-requests.ts'
 import { MemoryBroker } from '../support/memory-broker.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
@@ -12,4 +14,23 @@ it('a broker whose disk fails while it waits for others at its start does not st
   await cluster.pass(5_000)
   fileSystem.onOperation = () => 'io'
   await expect(cluster.done(start)).rejects.toThrow('injected failure')
+})
+
+it('a broker whose disk fails while it catches up at its start ends at once', async () => {
+  const cluster = await MemoryCluster.start()
+  const { environment } = cluster
+  const { broker } = cluster.members.pop()!
+  await cluster.done(broker.stop())
+  await cluster.done(createTopics(cluster.members[0]!.client, ['meanwhile'], {}, { replicationFactor: 1 }))
+  const fileSystem = broker.fileSystem.kill()
+  let failedMs: number | null = null
+  fileSystem.onOperation = ({ kind, path }) => {
+    if (kind !== 'write' || !path.includes(METADATA_TOPIC)) return null
+    failedMs ??= environment.monotonicMs()
+    return 'io'
+  }
+  const start = MemoryBroker.start({ 'peer.listener': '127.0.0.1:0' }, { environment, fileSystem })
+  await expect(cluster.done(start)).rejects.toThrow('injected failure')
+  expect(environment.monotonicMs() - failedMs!).toBeLessThan(5_000)
+  await cluster.stop()
 })

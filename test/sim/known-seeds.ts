@@ -96,4 +96,12 @@ export const KNOWN_SEEDS: readonly KnownSeed[] = [
     faults: 20,
     found: 'a replica was deleted as its move was called off, while its leader made it a voter',
   },
+  {
+    seed: 850001,
+    brokers: 3,
+    hosts: 'schedules',
+    minutes: 1,
+    faults: 20,
+    found: 'a start went on for 20 s on a disk that had failed',
+  },
 ]

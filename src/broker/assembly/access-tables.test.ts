@@ -13,7 +13,12 @@ import { AccessTables } from './access-tables.ts'
 /** The metadata of a broker that others can ask. */
 function metadataOf(rig: PeerRig, { peers }: TestPeer, nodeId: number): MetadataNode {
   const { environment } = rig
-  const replica = { leader: null, self: replicaOn(nodeId), voters: { current: [], old: null } }
+  const replica = {
+    leader: null,
+    hasFailed: false,
+    self: replicaOn(nodeId),
+    voters: { current: [], old: null },
+  }
   const elsewhere = new RemoteMetadata(peers, environment, replica)
   const options = BrokerOptions.from({ 'node.id': String(nodeId) })
   const around = { options, environment, logger: silentLogger, elsewhere }

@@ -62,6 +62,8 @@ export async function openMetadata(
   try {
     const registered = metadata.register({ endpoints: [], peerAddress: member?.address ?? null })
     await (member === null ? registered : Promise.race([registered, member.membershipEnded]))
+    // The image may be any old one then, by which nothing may be opened or deleted.
+    if (directory.health.failure !== null) throw directory.health.failure
   } catch (error) {
     metadata.close()
     throw error

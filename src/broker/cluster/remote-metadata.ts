@@ -24,12 +24,12 @@ const UNAVAILABLE = { refused: 'unavailable' } as const
 export class RemoteMetadata implements MetadataLeader {
   readonly #peers: PeerNetwork
   readonly #environment: Environment
-  readonly #replica: Pick<Consensus, 'leader' | 'self' | 'voters'>
+  readonly #replica: Pick<Consensus, 'leader' | 'self' | 'voters' | 'hasFailed'>
 
   constructor(
     peers: PeerNetwork,
     environment: Environment,
-    replica: Pick<Consensus, 'leader' | 'self' | 'voters'>,
+    replica: Pick<Consensus, 'leader' | 'self' | 'voters' | 'hasFailed'>,
   ) {
     this.#peers = peers
     this.#environment = environment
@@ -65,7 +65,7 @@ export class RemoteMetadata implements MetadataLeader {
 
   async submit(command: MetadataCommand): Promise<DecidedElsewhere | typeof UNAVAILABLE | null> {
     const endMs = this.#environment.monotonicMs() + PATIENCE_MS
-    while (this.#environment.monotonicMs() < endMs) {
+    while (this.#environment.monotonicMs() < endMs && !this.#replica.hasFailed) {
       const { leader, self } = this.#replica
       try {
         if (leader !== null && leader !== self) return await this.#ask(nodeOfReplica(leader), command)

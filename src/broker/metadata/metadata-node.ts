@@ -396,6 +396,7 @@ export class MetadataNode {
   /** Resolves to true when the image shows the log up to an offset; to false where it does not come to that in time. */
   shows(endOffset: number, timeoutMs: number): Promise<boolean> {
     if (Number.isFinite(this.#shownEnd) && this.#shownEnd >= endOffset) return Promise.resolve(true)
+    if (this.#isClosed) return Promise.resolve(false)
     return new Promise((resolve) => {
       const givenUp = (): void => {
         timer.cancel()
