@@ -104,4 +104,13 @@ export const KNOWN_SEEDS: readonly KnownSeed[] = [
     faults: 20,
     found: 'a start went on for 20 s on a disk that had failed',
   },
+  {
+    seed: 870565,
+    brokers: 3,
+    hosts: 'locks',
+    minutes: 1,
+    faults: 20,
+    found:
+      'a lock was taken back with the connection of an earlier attempt, after its client had heard that it held it',
+  },
 ]

@@ -55,8 +55,8 @@ export class LockClients {
     const { name } = wish
     const reply = await this.#world.askSome(({ locks }) => {
       if (wish.kind !== 'acquire') return locks.port.submit(name, wish)
-      const { id, ttlMs, waitMs } = wish
-      const ask = { name, id, owner: id, data: '', limit: 1, ttlMs, delayMs: 0 }
+      const { id, attempt, ttlMs, waitMs } = wish
+      const ask = { name, id, attempt, owner: id, data: '', limit: 1, ttlMs, delayMs: 0 }
       return locks.port.submit(name, { kind: 'acquire', ask, waitMs })
     })
     if (reply === null || isRefused(reply)) return null

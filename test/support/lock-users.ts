@@ -6,6 +6,8 @@ export type LockWish =
       readonly kind: 'acquire'
       readonly name: string
       readonly id: string
+      /** How often it was asked for before. */
+      readonly attempt: number
       readonly ttlMs: number
       readonly waitMs: number
     }
@@ -74,9 +76,10 @@ export class LockUsers {
     const endMs = sentMs + (user.random() < WAIT_CHANCE ? user.random() * WAIT_MS_MAX : 0)
     const asked = this.#asked.get(name)!
     let isUnknown = false
+    let attempt = 0
     do {
       const waitMs = Math.max(0, endMs - user.nowMs())
-      const reply = await user.ask({ kind: 'acquire', name, id, ttlMs: TTL_MS, waitMs })
+      const reply = await user.ask({ kind: 'acquire', name, id, attempt: attempt++, ttlMs: TTL_MS, waitMs })
       const answeredMs = user.nowMs()
       if (reply?.kind === 'held') {
         asked.push({ kind: 'given', id, token: reply.token, sentMs, answeredMs })

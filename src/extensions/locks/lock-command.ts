@@ -6,6 +6,8 @@ export interface Ask {
   readonly name: string
   /** Tells this request from all others: one that comes again with it is the same, and keeps its place. */
   readonly id: string
+  /** How often it has come before, as far as its broker has asked again; absent: 0. */
+  readonly attempt?: number
   readonly owner: string
   /** The words of the owner for others. */
   readonly data: string
@@ -41,8 +43,8 @@ export interface LockState {
 export type LockCommand =
   | { readonly kind: 'acquire'; readonly ask: Ask; readonly waitMs: number }
   | { readonly kind: 'renew' | 'release'; readonly name: string; readonly token: number }
-  /** Takes a request back, whether it waits or holds the lock by now. */
-  | { readonly kind: 'leave'; readonly name: string; readonly id: string }
+  /** Takes a request back, whether it waits or holds the lock by now. With `attempt` not where a later one has come: its client may have heard of that. */
+  | { readonly kind: 'leave'; readonly name: string; readonly id: string; readonly attempt?: number }
   /** Answers as soon as others hold the lock than those of `known`, see `holdersKey`, and after some seconds all the same. */
   | { readonly kind: 'watch'; readonly name: string; readonly known: string }
   /** A grant was not renewed. */

@@ -83,9 +83,13 @@ export class Locks {
     request: HttpRequest,
   ): Promise<LockReply | Refused> {
     const endMs = environment.monotonicMs() + waitMs
-    while (!request.aborted.aborted) {
+    for (let attempt = 0; !request.aborted.aborted; attempt++) {
       const leftMs = Math.max(0, endMs - environment.monotonicMs())
-      const reply = await this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs: leftMs }, request)
+      const reply = await this.#port.submit(
+        ask.name,
+        { kind: 'acquire', ask: { ...ask, attempt }, waitMs: leftMs },
+        request,
+      )
       const isOver = isRefused(reply) ? leftMs === 0 : reply.kind !== 'waiting'
       if (isOver) return reply
       if (isRefused(reply)) await passed(environment, Math.min(AGAIN_MS, leftMs))

@@ -242,6 +242,22 @@ describe('a request for a lock', () => {
     expect(rig.owners()).toEqual([])
   })
 
+  it('is not taken back with the connection of an earlier attempt, in whatever order they come', () => {
+    const rig = new Rig()
+    const lost = (id: string, attempt: number) => rig.do({ kind: 'leave', name: 'a', id, attempt })
+    rig.acquire('ann')
+    rig.acquire('ann', { attempt: 1 })
+    rig.replaceLeader()
+    rig.acquire('ann')
+    lost('ann', 0)
+    expect(rig.owners()).toEqual(['ann'])
+    rig.acquire('bob', { ...wait, attempt: 1 })
+    rig.acquire('bob', wait)
+    lost('bob', 0)
+    lost('ann', 1)
+    expect(rig.owners()).toEqual(['bob'])
+  })
+
   it('is refused where there are too many locks, or too many that wait', () => {
     const rig = new Rig()
     const grant = { owner: 'ann', data: '', limit: 1, ttlMs: 1_000, delayMs: 0 }

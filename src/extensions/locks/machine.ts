@@ -64,7 +64,7 @@ export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockRe
           : this.#release(grant, ticket, now)
       }
       case 'leave':
-        return this.#leave(command.name, command.id, ticket, now)
+        return this.#leave(command, ticket, now)
       case 'expire':
         return this.#expire(command.name, command.token, now)
       case 'waited':
@@ -117,7 +117,7 @@ export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockRe
     const { name, id } = ask
     const holders = this.#held.of(name)
     const known = holders.find((grant) => grant.id === id)
-    if (known !== undefined) return this.#renew(known, ticket, now)
+    if (known !== undefined) return this.#renew(withAttemptOf(known, ask), ticket, now)
     const waiter = this.#waiting.find(name, id)
     if (waiter === undefined) {
       const isFree =
@@ -128,7 +128,11 @@ export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockRe
       if (!isFree && this.#waiting.of(name).length >= WAITERS_MAX)
         return answer(ticket, { kind: 'too-many', what: 'waiters' })
     }
-    this.#waiting.put({ ask, ticket, untilMs: now.monotonicMs + waitMs })
+    this.#waiting.put({
+      ask: withAttemptOf(ask, waiter?.ask ?? ask),
+      ticket,
+      untilMs: now.monotonicMs + waitMs,
+    })
     const before = waiter === undefined || waiter.ticket === null ? [] : [waiter.ticket]
     const replies = before.map((one) => ({ ticket: one, reply: { kind: 'waiting' } as const }))
     const decision = this.#settled({ name, holders, events: [], replies }, now)
@@ -166,11 +170,13 @@ export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockRe
     }
   }
 
-  #leave(name: string, id: string, ticket: number, now: SystemNow): Decision {
-    const grant = this.#held.of(name).find((one) => one.id === id)
+  #leave(command: Extract<LockCommand, { kind: 'leave' }>, ticket: number, now: SystemNow): Decision {
+    const { name, id, attempt = Number.POSITIVE_INFINITY } = command
+    const isMeant = (ask: Ask): boolean => ask.id === id && (ask.attempt ?? 0) <= attempt
+    const grant = this.#held.of(name).find(isMeant)
     if (grant !== undefined) return this.#release(grant, ticket, now)
     const waiter = this.#waiting.find(name, id)
-    if (waiter === undefined) return this.#certain(ticket, { kind: 'released' })
+    if (waiter === undefined || !isMeant(waiter.ask)) return this.#certain(ticket, { kind: 'released' })
     return this.#withdrawn(waiter, { kind: 'released' }, now, [{ ticket, reply: { kind: 'released' } }])
   }
 
@@ -277,6 +283,11 @@ export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockRe
 
 function answer(ticket: number, reply: LockReply): Decision {
   return { events: [], replies: [{ ticket, reply }] }
+}
+
+/** A request or its grant, with the later of the two attempts: they may overtake each other. */
+function withAttemptOf<Asked extends Ask>(asked: Asked, { attempt = 0 }: Ask): Asked {
+  return attempt > (asked.attempt ?? 0) ? { ...asked, attempt } : asked
 }
 
 /** The most that may hold a lock together, as far as these say. */

@@ -15,7 +15,9 @@ export const locks = defineSystem<LockCommand, LockEvent, LockReply, LockQuery>(
   codec: packedEvents(),
   begin: () => new LockMachine(),
   withdrawalOf: (command) =>
-    command.kind === 'acquire' ? { kind: 'leave', name: command.ask.name, id: command.ask.id } : null,
+    command.kind === 'acquire'
+      ? { kind: 'leave', name: command.ask.name, id: command.ask.id, attempt: command.ask.attempt ?? 0 }
+      : null,
   metrics: LOCK_METRICS,
   faces(port) {
     const locks = new Locks(port)
