@@ -226,7 +226,10 @@ export const EDGES: readonly Edge[] = [
     files: ['src/client/client-security.ts', 'src/client/socket.ts'],
     modules: ['node:net', 'node:tls'],
   },
-  { files: ['src/egress/line.ts'], modules: ['node:dns', 'node:module', 'node:net', 'node:tls'] },
+  {
+    files: ['src/egress/line.ts', 'src/egress/connector.ts'],
+    modules: ['node:dns', 'node:module', 'node:net', 'node:tls'],
+  },
   {
     files: ['src/egress/system-names.ts'],
     modules: ['node:dns/promises', 'node:fs/promises', 'node:os'],

@@ -44,10 +44,19 @@ export interface SentAnswer {
   readonly body: string
 }
 
+/** A request that has no answer yet. */
+export interface PendingRequest {
+  /** It fails at once, and what has not left this machine of it never does. */
+  abandon(): void
+}
+
 /** The port of requests to the outside, whose URLs come from users: it reaches nothing that these are not to reach. */
 export interface HttpSender {
-  /** Never rejects. */
-  send(request: SentRequest): Promise<SentAnswer | { readonly fault: SendFault }>
+  /** Never rejects. The request is in `pending` until it has its answer. One whose time is over is abandoned. */
+  send(
+    request: SentRequest,
+    pending?: Set<PendingRequest>,
+  ): Promise<SentAnswer | { readonly fault: SendFault }>
   /**
    * Why nothing would ever be sent to a URL, in words for whoever gave it; null: it may be. Looks up its name, as each request does.
    */

@@ -15,7 +15,7 @@ import { EgressRig, REQUEST } from '../../test/support/egress-rig.ts'
 import { freePorts } from '../../test/support/free-ports.ts'
 import { manual, promisesSettled, until } from '../../test/support/turns.ts'
 import { DescriptorBudget } from '../base/descriptor-budget.ts'
-import { SEND_FAULTS } from '../base/http-sender.ts'
+import { type PendingRequest, SEND_FAULTS } from '../base/http-sender.ts'
 
 const LOOPBACK = ['127.0.0.0/8']
 const opened: { readonly rigs: EgressRig[]; readonly servers: (Server | NetServer)[] } = {
@@ -144,6 +144,46 @@ it('an answer that never comes, or never ends, is given up in time, with its con
   rig.environment.advance(5_000)
   expect(await outcomes).toEqual(['timeout', 'timeout'])
   await until(() => closed.length === 2)
+})
+
+it.each([
+  ['http', 'its time is over'],
+  ['https', 'its time is over'],
+  ['https', 'it is abandoned'],
+])('the kernel does not go on with a request by %s when %s: the connection is reset', async (scheme, why) => {
+  const ends: unknown[] = []
+  let isAsked = false
+  const tls = { cert: RECEIVER_CERTIFICATE, key: RECEIVER_KEY }
+  const server = (scheme === 'http' ? createServer() : createTlsServer(tls)).on('request', ({ socket }) => {
+    socket.once('error', ({ code }: NodeJS.ErrnoException) => ends.push(code))
+    socket.once('close', () => ends.push('closed'))
+    isAsked = true
+  })
+  const url = `${scheme}://receiver.example:${await portOf(server)}/`
+  const rig = rigWith({ 'receiver.example': ['127.0.0.1'] })
+  const pending = new Set<PendingRequest>()
+  const answer = rig.sender.send({ ...REQUEST, url, identity: { authority: AUTHORITY } }, pending)
+  await until(() => isAsked)
+  if (why === 'it is abandoned') for (const request of pending) request.abandon()
+  else rig.environment.advance(5_000)
+  expect(await answer).toEqual({ fault: 'timeout' })
+  expect(pending.size).toBe(0)
+  await until(() => ends.includes('closed'))
+  expect(ends).toEqual(['ECONNRESET', 'closed'])
+})
+
+it('an answer without a length is given up when it is long enough', async () => {
+  let isClosed = false
+  const server = createNetServer((socket) => {
+    socket.on('error', () => {}).once('close', () => (isClosed = true))
+    socket.once('data', () =>
+      socket.write(`HTTP/1.1 200 OK\r\n\r\n${'x'.repeat(REQUEST.answerBytesMax + 1)}`),
+    )
+  })
+  const rig = rigWith()
+  expect(await rig.outcome(`http://127.0.0.1:${await portOf(server)}/`)).toBe(200)
+  rig.environment.advance(5_000)
+  await until(() => isClosed)
 })
 
 it('a receiver that sends news about a request without an end is given up', async () => {

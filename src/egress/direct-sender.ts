@@ -1,6 +1,13 @@
 import type { DescriptorBudget } from '../base/descriptor-budget.ts'
 import type { Environment, Timer } from '../base/environment.ts'
-import type { HttpSender, SendFault, SentAnswer, SentRequest, TlsIdentity } from '../base/http-sender.ts'
+import type {
+  HttpSender,
+  PendingRequest,
+  SendFault,
+  SentAnswer,
+  SentRequest,
+  TlsIdentity,
+} from '../base/http-sender.ts'
 import type { IpNetwork } from '../base/ip-network.ts'
 import { AddressRules, type OwnListeners } from './address-rules.ts'
 import { type Destination, destinationOf } from './destination.ts'
@@ -56,8 +63,11 @@ export class DirectSender implements HttpSender {
     this.#names = new Names(lookUp, environment)
   }
 
-  send(request: SentRequest): Promise<SentAnswer | { readonly fault: SendFault }> {
-    const exchange = new Exchange(request, this.#environment, this.#later)
+  send(
+    request: SentRequest,
+    pending?: Set<PendingRequest>,
+  ): Promise<SentAnswer | { readonly fault: SendFault }> {
+    const exchange = new Exchange(request, this.#environment, this.#later, pending)
     const destination = this.#destinationOf(request.url)
     if (typeof destination === 'string') exchange.fail('blocked')
     else {

@@ -1,6 +1,6 @@
 import type { Dispatcher } from 'undici'
 import type { Environment, Timer } from '../base/environment.ts'
-import type { SendFault, SentAnswer, SentRequest } from '../base/http-sender.ts'
+import type { PendingRequest, SendFault, SentAnswer, SentRequest } from '../base/http-sender.ts'
 import { faultOf } from './fault-of.ts'
 import type { GivenLater } from './given-later.ts'
 
@@ -16,11 +16,12 @@ const REST_MS_MAX = 1_000
 type Settle = (answer: SentAnswer | { readonly fault: SendFault }) => void
 
 /** One request on its way, and as much of its answer as is wanted, within its time. It is told by undici what happens. */
-export class Exchange implements Dispatcher.DispatchHandler {
+export class Exchange implements Dispatcher.DispatchHandler, PendingRequest {
   readonly answer: Promise<SentAnswer | { readonly fault: SendFault }>
   readonly #timer: Timer
   readonly #later: GivenLater
   readonly #environment: Environment
+  readonly #pending: Set<PendingRequest> | undefined
   /** Ends the reading of the rest; null: there was none. */
   #rest: Timer | null = null
   #settle: Settle | null = null
@@ -35,17 +36,25 @@ export class Exchange implements Dispatcher.DispatchHandler {
   #chunks: Buffer[] = []
   #bytesLeft: number
 
-  constructor({ timeoutMs, answerBytesMax }: SentRequest, environment: Environment, later: GivenLater) {
+  constructor(
+    { timeoutMs, answerBytesMax }: SentRequest,
+    environment: Environment,
+    later: GivenLater,
+    pending: Set<PendingRequest> | undefined,
+  ) {
+    this.#pending = pending?.add(this)
     this.#later = later
     this.#environment = environment
     this.#bytesLeft = answerBytesMax
     this.answer = new Promise((resolve) => {
       this.#settle = resolve
     })
-    this.#timer = environment.setTimer(timeoutMs, () => {
-      this.fail(this.isQueued ? 'overloaded' : 'timeout')
-      this.#controller?.abort(new Error('timeout'))
-    })
+    this.#timer = environment.setTimer(timeoutMs, () => this.abandon())
+  }
+
+  abandon(): void {
+    this.fail(this.isQueued ? 'overloaded' : 'timeout')
+    this.#controller?.abort(new Error('timeout'))
   }
 
   /** The answer is there, or there will be none. */
@@ -123,6 +132,7 @@ export class Exchange implements Dispatcher.DispatchHandler {
     this.#settle = null
     this.#chunks = []
     this.#timer.cancel()
+    this.#pending?.delete(this)
     return settle
   }
 }

@@ -1,19 +1,17 @@
 import type { LookupAddress } from 'node:dns'
 import { createRequire } from 'node:module'
-import { isIPv6, type Socket } from 'node:net'
-import { type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls'
-import type { buildConnector, Dispatcher, Pool } from 'undici'
+import { isIPv6 } from 'node:net'
+import { createSecureContext, type SecureContext } from 'node:tls'
+import type { Dispatcher, Pool } from 'undici'
 import type { DescriptorBudget } from '../base/descriptor-budget.ts'
 import type { Environment } from '../base/environment.ts'
 import type { TlsIdentity } from '../base/http-sender.ts'
+import { connectorOf } from './connector.ts'
 import type { Exchange } from './exchange.ts'
 
 /** The parts of undici that are used. All of it takes 120 ms to load, in which the broker does nothing else, and 21 MB; these take 35, and 11. */
 const load = createRequire(import.meta.url)
 const PoolOfUndici = load('undici/lib/dispatcher/pool.js') as typeof Pool
-const connectorOf = load('undici/lib/core/connect.js') as (
-  options: buildConnector.BuildOptions & ConnectionOptions,
-) => (options: buildConnector.Options, callback: buildConnector.Callback) => Socket
 
 /** Connections to one origin at a time; requests beyond wait. */
 const CONNECTIONS_MAX = 4_096

@@ -1,5 +1,5 @@
 import type { Environment, Timer } from '../../../base/environment.ts'
-import type { HttpSender } from '../../../base/http-sender.ts'
+import type { HttpSender, PendingRequest } from '../../../base/http-sender.ts'
 import type { SourceRecord } from '../../../machine/system/system-machine.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../protocol/webhook-calls.ts'
 import type { Attempt } from '../attempt-record.ts'
@@ -23,6 +23,7 @@ import { type Delivery, openDeliveries, type Track } from './track.ts'
 /** The surroundings of outlets. */
 interface OutletPorts {
   readonly sender: HttpSender
+  readonly pending: Set<PendingRequest>
   readonly environment: Environment
   readonly loader: RecordLoader
   readonly notes: Notes
@@ -265,7 +266,7 @@ export class Outlet {
   }
 
   async #send(delivery: Delivery, record: SourceRecord): Promise<void> {
-    const { environment, sender } = this.#ports
+    const { environment, sender, pending } = this.#ports
     this.#sending++
     const begun = this.#receiver.begin()
     const atMs = environment.wallMs()
@@ -283,7 +284,7 @@ export class Outlet {
       value: topic === WEBHOOK_CALLS_TOPIC ? record.value : this.choice.project(new LookedAt(record)),
       headers,
     }
-    const outcome = await sender.send(this.#signer.requestOf(this.#webhook, message, atMs))
+    const outcome = await sender.send(this.#signer.requestOf(this.#webhook, message, atMs), pending)
     this.#sending--
     if (this.#isClosed) return this.#ports.records.free(delivery)
     const durationMs = environment.monotonicMs() - startMs

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { until } from '../../../../test/support/turns.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
+import type { HttpSender } from '../../../base/http-sender.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { partitionKey } from '../../../machine/system/outbox.ts'
@@ -38,8 +39,13 @@ function recordAt(offset: number): SourceRecord {
   return { source: SOURCE, topic: TOPIC, offset, timestamp: 0, key, value, headers: [] }
 }
 
-/** The worker of a book, for a receiver that is well. */
-function workerOf(book: WebhookBook, environment: ManualEnvironment, sent: number[]): WebhookWorker {
+/** The worker of a book, for a receiver that is well, unless there is another way to `send`. */
+function workerOf(
+  book: WebhookBook,
+  environment: ManualEnvironment,
+  sent: number[],
+  way: Partial<HttpSender> = {},
+): WebhookWorker {
   return new WebhookWorker(book, {
     submit: () => new Promise(() => {}),
     sourceTopics: {
@@ -64,6 +70,7 @@ function workerOf(book: WebhookBook, environment: ManualEnvironment, sent: numbe
       },
       problemOf: async () => null,
       close: async () => {},
+      ...way,
     },
     environment,
     logger: silentLogger,
@@ -122,4 +129,22 @@ it.each([
   await until(() => environment.monotonicMs() > 2_000, { environment, stepMs: 100 })
   worker.close()
   expect(sent).toEqual([])
+})
+
+it('a broker that leads no more abandons its requests, which would come behind those of the next one', async () => {
+  const environment = new ManualEnvironment()
+  const requests: string[] = []
+  const worker = workerOf(bookOf({ ordering: 'partition' }), environment, [], {
+    send: (_, pending) => {
+      requests.push('sent')
+      pending?.add({ abandon: () => requests.push('abandoned') })
+      return new Promise(() => {})
+    },
+  })
+  await until(() => {
+    environment.advance(FIND_MS)
+    return requests.length > 0
+  })
+  worker.close()
+  expect(requests).toEqual(['sent', 'abandoned'])
 })

@@ -1,4 +1,5 @@
 import type { Timer } from '../../../base/environment.ts'
+import type { PendingRequest } from '../../../base/http-sender.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { partitionKey } from '../../../machine/system/outbox.ts'
 import type { SourceTopic } from '../../../machine/system/source-topics.ts'
@@ -44,6 +45,7 @@ export class WebhookWorker implements SystemWorker {
   readonly #notes: Notes
   readonly #loader: RecordLoader
   readonly #records = new HeldRecords()
+  readonly #pending = new Set<PendingRequest>()
   readonly #turns: SendingTurns
   readonly #scanPorts: ScanPorts
   readonly #served = new Map<string, Served>()
@@ -107,6 +109,8 @@ export class WebhookWorker implements SystemWorker {
     this.#loader.close()
     for (const scans of this.#scans.values()) scans.close()
     for (const { outlet } of this.#served.values()) outlet.close()
+    // Whoever leads next sends them again, and what is behind them: these must not come later.
+    for (const request of this.#pending) request.abandon()
   }
 
   /** A client has changed a webhook. It is looked at behind the decision that does so. */
@@ -236,6 +240,7 @@ export class WebhookWorker implements SystemWorker {
   #newOutlet(webhook: Webhook): Outlet {
     const { environment, sender } = this.#around
     const outlet = new Outlet(webhook, this.#hasBegun, {
+      pending: this.#pending,
       environment,
       sender,
       loader: this.#loader,
