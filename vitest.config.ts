@@ -1,5 +1,6 @@
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { COMPILED_SOURCES } from './test/support/compiled-sources.ts'
 
 /**
  * The tests that look at their whole process: its open files, memory, timers and event loop. With them are two that run the tests of other files once
@@ -19,6 +20,18 @@ const OF_A_PROCESS = [
   'test/fuzz/slice.test.ts',
   'test/hostile/hostile.test.ts',
   'test/scale/moments.test.ts',
+]
+
+/** Some rounds of the long runs, in which real processes are killed by the real clock: `npm run test:slices`, which `.ci/run` calls. */
+const SLICES = [
+  'test/chaos/chaos.test.ts',
+  'test/crash/counters/counters.test.ts',
+  'test/crash/drained/drained.test.ts',
+  'test/crash/drill/drill.test.ts',
+  'test/crash/exactly-once/copies.test.ts',
+  'test/crash/limits/limits.test.ts',
+  'test/crash/rolling/rolling.test.ts',
+  'test/crash/system/system.test.ts',
 ]
 
 /** The longest tests, by how their paths begin. */
@@ -55,10 +68,12 @@ class LongestFirst extends BaseSequencer {
 }
 
 export default defineConfig({
+  // Compiling all sources takes some seconds, which pays where all tests run.
+  plugins: process.argv.includes('--project') ? [COMPILED_SOURCES] : [],
   test: {
     testTimeout: 60_000,
     hookTimeout: 60_000,
-    globalSetup: 'test/support/clean-root.ts',
+    globalSetup: ['test/support/clean-root.ts'],
     pool: 'forks',
     // More than two cores have: many tests wait for other programs.
     maxWorkers: 3,
@@ -69,12 +84,13 @@ export default defineConfig({
         test: {
           name: 'shared',
           include: ['{src,scripts,bench,bin,test}/**/*.test.ts'],
-          exclude: OF_A_PROCESS,
+          exclude: [...OF_A_PROCESS, ...SLICES],
           // Modules keep no state, so files can share them: loading all of them for each file took two fifths of the time.
           isolate: false,
         },
       },
       { extends: true, test: { name: 'alone', include: OF_A_PROCESS } },
+      { extends: true, test: { name: 'slices', include: SLICES } },
     ],
   },
 })

@@ -2,19 +2,15 @@ import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { exportJWK, generateKeyPair, SignJWT } from 'jose'
-import {
-  AclOperationTypes,
-  AclPermissionTypes,
-  AclResourceTypes,
-  Kafka,
-  logLevel,
-  ResourcePatternTypes,
-} from 'kafkajs'
+import kafkajs, { Kafka, logLevel } from 'kafkajs'
 import { issueCertificate, makeAuthority } from '../../bin/certificates.ts'
 import { counters } from '../../src/extensions/counters/system.ts'
 import { SCRAM_MECHANISMS, saltPassword, scramKeysOf } from '../../src/protocol/scram/keys.ts'
 import { firstUsersText } from '../../src/security/users/first-users.ts'
 import { MemoryBroker } from './memory-broker.ts'
+
+// Node does not find these names in a module of CommonJS.
+const { AclOperationTypes, AclPermissionTypes, AclResourceTypes, ResourcePatternTypes } = kafkajs
 
 /** alice may do everything to topics, groups and transactional ids whose names begin with hers, bob nothing, admin everything. */
 const USERS = ['alice', 'bob', 'admin'] as const

@@ -1,12 +1,10 @@
-import { afterAll, expect, it, vi } from 'vitest'
+import { afterAll, expect, it } from 'vitest'
 import { systemEnvironment } from '../../base/environment.ts'
 import { type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { OPEN_ENTRY } from '../../base/rights.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
-
-vi.mock('./framework.ts', () => ({ openFramework: () => Promise.reject(new Error('it cannot be loaded')) }))
 
 const handle = () => jsonAnswer(200, { ok: true })
 const routes = new HttpRoutes()
@@ -18,7 +16,8 @@ const plain: HttpRoute = {
   isPlain: true,
   handle,
 }
-routes.add(plain, { ...plain, path: '/other', isPlain: false })
+// The framework can't be opened with a path that does not begin with a slash.
+routes.add(plain, { ...plain, path: '/other', isPlain: false }, { ...plain, path: 'x', isPlain: false })
 const listener = await HttpListener.open({
   host: '127.0.0.1',
   port: 0,

@@ -5,7 +5,7 @@ import { ownServer } from '../servers.ts'
 import { COPY_SETTINGS, runCopyRounds } from './rounds.ts'
 
 /** A few rounds; `npm run crash -- --workload exactly-once --rounds 1000` is the whole. */
-const ROUNDS = 3
+const ROUNDS = 8
 const SEED = 11
 
 describe('consume-transform-produce under kill -9', () => {

@@ -3,7 +3,7 @@ import { testDirectory } from '../../support/test-directory.ts'
 import { runLimitRounds } from './rounds.ts'
 
 /** A few rounds; `npm run crash -- --workload limits --rounds 1000` is the whole. */
-const ROUNDS = 2
+const ROUNDS = 6
 const SEED = 1
 
 describe('limits under kill -9', () => {
@@ -11,5 +11,5 @@ describe('limits under kill -9', () => {
     const report = await runLimitRounds({ directory: testDirectory(), rounds: ROUNDS, seed: SEED })
     expect(report.violations).toEqual([])
     expect(report.answered).toBeGreaterThan(0)
-  }, 120_000)
+  }, 300_000)
 })

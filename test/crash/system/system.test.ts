@@ -4,7 +4,7 @@ import { testDirectory } from '../../support/test-directory.ts'
 import { runSystemRounds } from './rounds.ts'
 
 /** A few rounds; `npm run crash -- --workload system --rounds 1000` is the whole. */
-const ROUNDS = 3
+const ROUNDS = 8
 const SEED = 1
 
 describe('a system on the log under kill -9', () => {
@@ -20,5 +20,5 @@ describe('a system on the log under kill -9', () => {
     expect(report.answered).toBeGreaterThan(0)
     expect(report.transactions.committed).toBeGreaterThan(0)
     expect(report.renewedLogs).toBeGreaterThan(0)
-  }, 120_000)
+  }, 300_000)
 })
