@@ -187,5 +187,6 @@ function spoilDisk(world: World): () => void {
 function jumpClock(world: World): () => void {
   const [host] = world.someHosts(1)
   host!.process.wallAheadMs = (world.random() * 2 - 1) * 3_600_000
+  world.hasClockJumped = true
   return NOTHING
 }

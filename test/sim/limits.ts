@@ -61,7 +61,7 @@ export class LimitClients {
     }
     const leadsMs = this.#world.leadsMs.get(await this.#partition()) ?? []
     const forgottenMs = [...this.#world.troublesMs, ...leadsMs.flatMap((ms) => [ms, ms + STALE_MS_MAX])]
-    const [violation] = checkLimits(clients, forgottenMs)
+    const [violation] = checkLimits(clients, forgottenMs, this.#world.hasClockJumped)
     if (violation !== undefined) throw new Violation(`limits: ${violation.rule}: ${violation.detail}`)
   }
 

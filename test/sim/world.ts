@@ -82,6 +82,7 @@ export class World {
 
   /** The moments at which something was done to brokers, or one of them ended, and some of those at which that went on. */
   readonly troublesMs: number[] = []
+  hasClockJumped = false
   /** The moments at which a partition came to be led, by its name. */
   readonly leadsMs = new Map<string, number[]>()
 

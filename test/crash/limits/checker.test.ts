@@ -42,6 +42,12 @@ describe('the checker of limits', () => {
     expect(rules([...asked, look(9, 3_000)])).toEqual(['use-invented'])
   })
 
+  it('lets a leader whose clock is behind miss one token more, and no other leader', () => {
+    const found = (used: number, clocksDiffer: boolean): number =>
+      checkLimits([{ name: 'a', asked: [use(5, 1_000), look(used, 3_000)] }], [], clocksDiffer).length
+    expect([found(6, true), found(7, true), found(6, false)]).toEqual([0, 1, 1])
+  })
+
   it('finds a limit that is not what it was set to', () => {
     expect(rules([set(1), set(2), get(2), set(null), get(null)])).toEqual([])
     expect(rules([set(1), set(2), get(1)])).toEqual(['limit-lost'])

@@ -13,14 +13,18 @@ type LimitRule =
 /** Use is written down once in a second. Beside this harness a disk and a processor may take another one. */
 const FORGOTTEN_MS_MAX = 2_000
 
-/** Checks what each client was told against what it had asked before; `killsMs` are the moments at which the broker was killed. */
+/**
+ * Checks what each client was told against what it had asked before; `killsMs` are the moments at which the broker was killed. Where
+ * `clocksDiffer`, a leader may be behind the one before, and miss the part of a token that comes in meanwhile, which is told as a whole one.
+ */
 export function checkLimits(
   clients: readonly AskingClient[],
   killsMs: readonly number[],
+  clocksDiffer = false,
 ): Violation<LimitRule>[] {
   const violations = new Violations<LimitRule>()
   for (const { name, asked } of clients) {
-    checkUse(name, asked, killsMs, violations.report)
+    checkUse(name, asked, killsMs, clocksDiffer ? 1 : 0, violations.report)
     checkSettings(name, asked, violations.report)
   }
   return violations.list()
@@ -28,8 +32,14 @@ export function checkLimits(
 
 type Report = (rule: LimitRule, detail: string) => void
 
-function checkUse(name: string, asked: readonly Asked[], killsMs: readonly number[], report: Report): void {
-  let most = 0
+function checkUse(
+  name: string,
+  asked: readonly Asked[],
+  killsMs: readonly number[],
+  rounding: number,
+  report: Report,
+): void {
+  let most = rounding
   const answered: { readonly cost: number; readonly sentMs: number; readonly answeredMs: number }[] = []
   for (const one of asked) {
     if (one.kind === 'use') {
