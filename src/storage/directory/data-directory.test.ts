@@ -290,3 +290,32 @@ describe('on a real disk', () => {
     await directory.close()
   })
 })
+
+it.each(['cut', 'begun anew', 'cut on a full disk'])(
+  'a log may be deleted at any moment while it is %s',
+  async (how) => {
+    for (let turnCount = 0, isOver = false; !isOver; turnCount++) {
+      const fileSystem = new MemoryFileSystem()
+      const directory = await openDirectory(fileSystem)
+      const wanted = { topic: 't', topicId: TOPIC_ID, partition: 0, replicaId: '1', voters: ['1', '2', '3'] }
+      const log = await directory.createPartition(wanted)
+      startTerm(log, 1, wanted.voters)
+      append(log, { records: 3 })
+      await log.flushAll()
+      if (how === 'cut on a full disk') fileSystem.capacityBytes = fileSystem.usedBytes()
+      for (const _ of ['kept', 'cut off']) append(log, { records: 3 })
+      const mark = log.marks.last()
+      const change =
+        how === 'begun anew'
+          ? log.replica.resetTo(mark, 20)
+          : log.replica.truncateTo({ term: 1, minor: 0, offset: 6 })
+      const ended = change.catch(() => {})
+      await settled(turnCount)
+      isOver = !log.replica.isCutting || turnCount === 30
+      await directory.deletePartition(log)
+      await ended
+      expect(directory.failure, `after ${turnCount} turns`).toBeNull()
+      await directory.close()
+    }
+  },
+)

@@ -287,7 +287,7 @@ export class DataDirectory {
     const unique = environment.randomBytes(16).toString('hex')
     const target = `${this.path}/${deletedPartitionName(log.topic, log.partition, unique)}`
     const lsn = await this.#changes.run(async () => {
-      await log.abandon()
+      await log.discard()
       journal.forget(log.group.ref)
       // The name first: a directory that the journal no longer knows would be taken for one that comes from elsewhere.
       await this.#changes.insist(() => fileSystem.rename(log.path, target), target)

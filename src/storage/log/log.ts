@@ -456,6 +456,16 @@ export class Log {
     await this.abandon()
   }
 
+  /** Abandons a log whose directory is to go: a cut that is under way ends first, since it would find no files. */
+  async discard(): Promise<void> {
+    const { batches } = this
+    this.#isClosed = true
+    // A cut waits for what is queued, and on a full disk for ever.
+    if (batches.isCutting && !(await batches.appender.drainedUnlessFull())) await batches.appender.close()
+    while (batches.isCutting) await batches.cutEnds()
+    await this.abandon()
+  }
+
   /** Lets go of files and memory and writes nothing more. */
   async abandon(): Promise<void> {
     const { segments, appender, run } = this.batches
