@@ -36,14 +36,18 @@ export function connectorOf(settings: ConnectorOptions): Connector {
 
 /** undici does not tell which socket a request has: it destroys that, for a reason by which an abort is known. */
 function resetOnAbort(socket: Socket, tcp: Socket): void {
+  let isAborted = false
+  const destroyTcp = tcp.destroy.bind(tcp)
+  // TLS comes here by itself, in a later turn: reset sooner, it would tell of its end while undici is reading.
+  tcp.destroy = (error) => {
+    if (!isAborted || tcp.destroyed) return destroyTcp(error)
+    // A reset has no reason, and undici would take it for the end of an answer that has no length.
+    tcp.destroy = () => destroyTcp(error)
+    return tcp.resetAndDestroy()
+  }
   const destroy = socket.destroy.bind(socket)
-  let abort: Error | undefined
-  // A reset comes here once more, without the reason. undici would take that for the end of an answer that has no length.
-  socket.destroy = (error = abort) => {
-    if (abort === undefined && error?.message === 'aborted' && !tcp.destroyed) {
-      abort = error
-      tcp.resetAndDestroy()
-    }
+  socket.destroy = (error) => {
+    isAborted ||= error?.message === 'aborted'
     return destroy(error)
   }
 }

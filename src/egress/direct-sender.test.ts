@@ -186,6 +186,22 @@ it('an answer without a length is given up when it is long enough', async () => 
   await until(() => isClosed)
 })
 
+it('a sender closes after an answer by https that was too long', async () => {
+  let isClosed = false
+  const server = createTlsServer(
+    { cert: RECEIVER_CERTIFICATE, key: RECEIVER_KEY },
+    ({ socket }, response) => {
+      socket.once('close', () => (isClosed = true))
+      response.end('x'.repeat(200_000))
+    },
+  )
+  const rig = rigWith({ 'receiver.example': ['127.0.0.1'] })
+  const url = `https://receiver.example:${await portOf(server)}/`
+  expect(await rig.outcome(url, { identity: { authority: AUTHORITY } })).toBe(200)
+  await until(() => isClosed)
+  await rig.sender.close()
+})
+
 it('a receiver that sends news about a request without an end is given up', async () => {
   const news = 'HTTP/1.1 103 Early Hints\r\n\r\n'
   const after = (count: number) =>
