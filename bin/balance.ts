@@ -1,8 +1,10 @@
 import type { BalancedBroker, BalancedPartition } from '../src/broker/metadata/balance-plan.ts'
 import { brokerDuties } from '../src/client/broker-duties.ts'
-import { brokersOf, describeLogDirectories } from '../src/client/cluster-admin.ts'
+import { brokersOf, describeLogDirectories, type LogDirectory } from '../src/client/cluster-admin.ts'
+import { describeConfigs } from '../src/client/config-admin.ts'
 import { partitionKey } from '../src/client/position.ts'
 import { movesUnderWay } from '../src/client/reassignments.ts'
+import { LOW_BYTES_MAX } from '../src/storage/files/room-watch.ts'
 import { everyPartition, wantedReplicas } from './named-partitions.ts'
 import type { Session } from './session.ts'
 
@@ -24,12 +26,16 @@ export async function balanceOf(session: Session): Promise<{
     const key = partitionKey(topic, partition)
     sizes.set(key, Math.max(bytes, sizes.get(key) ?? 0))
   }
+  const rooms = new Map(
+    await Promise.all(directories.map(async (one) => [one.brokerId, await roomOf(session, one)] as const)),
+  )
   const moving = new Set(moves.map(({ topic, partition }) => partitionKey(topic, partition)))
   return {
     brokers: brokers.map(({ brokerId: id, rack, fenced }) => ({
       id,
       rack,
       isOpen: !fenced && !duties.has(id),
+      roomBytes: rooms.get(id),
     })),
     partitions: all.map((one) => {
       const key = partitionKey(one.topic, one.index)
@@ -38,4 +44,16 @@ export async function balanceOf(session: Session): Promise<{
       return { topic: one.topic, partition: one.index, replicas, bytes: sizes.get(key) ?? 0, isFixed }
     }),
   }
+}
+
+/** The bytes that a directory may take before its broker says that it has little room; undefined: that is not known. */
+async function roomOf(
+  { cluster }: Session,
+  { brokerId, totalBytes, usableBytes }: LogDirectory,
+): Promise<number | undefined> {
+  if (totalBytes === null || usableBytes === null) return undefined
+  const [low] = await describeConfigs(cluster, { kind: 'broker', name: String(brokerId) }, [
+    'log.free.low.percent',
+  ])
+  return usableBytes - Math.min((totalBytes * Number(low?.value ?? 0)) / 100, LOW_BYTES_MAX)
 }

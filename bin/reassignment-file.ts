@@ -16,7 +16,7 @@ export async function readReassignment(path: string): Promise<ListedReplicas[]> 
   const partitions = listed?.partitions
   if (!Array.isArray(partitions))
     throw new CliError(`${path} has no "partitions", as the file of a plan has`, EXIT_USAGE)
-  return partitions.map((one: Partial<Record<string, unknown>> | null, at) => {
+  const plan = partitions.map((one: Partial<Record<string, unknown>> | null, at) => {
     const { topic, partition, replicas } = one ?? {}
     if (
       typeof topic === 'string' &&
@@ -30,6 +30,13 @@ export async function readReassignment(path: string): Promise<ListedReplicas[]> 
       EXIT_USAGE,
     )
   })
+  const named = new Set<string>()
+  for (const { topic, partition } of plan) {
+    const name = `${topic} [${partition}]`
+    if (named.has(name)) throw new CliError(`${path} names ${name} twice`, EXIT_USAGE)
+    named.add(name)
+  }
+  return plan
 }
 
 /** The same, as one line. */

@@ -1,14 +1,17 @@
-import type { TopicPartition } from '../src/client/position.ts'
+import { isSameSet } from '../src/broker/metadata/partition-image.ts'
+import { partitionKey, type TopicPartition } from '../src/client/position.ts'
 import { copiedParts, type Move, movesUnderWay, reassign } from '../src/client/reassignments.ts'
 import { delay } from '../src/client/retry.ts'
 import { CliError, EXIT_FAILED, EXIT_OK, EXIT_USAGE } from './exit-code.ts'
-import { namesOf } from './named-partitions.ts'
+import { everyPartition, namesOf } from './named-partitions.ts'
 import { Progress } from './progress.ts'
 import { report, type Session } from './session.ts'
 import { renderTable } from './table.ts'
 import { parseDuration } from './time.ts'
 
 const LOOK_MS = 500
+/** The time in which all brokers have heard of what was decided. */
+const HEARD_MS = 2000
 
 /** A partition that is to have other replicas than before. */
 export interface MovePlan extends TopicPartition {
@@ -83,12 +86,17 @@ export async function cancelMoves(
   return exitCode
 }
 
-/** Waits until the named partitions, or all, are where they should be. The moves go on when the waiting ends before. */
+/**
+ * Waits until the named partitions, or all, are moved no more. The moves go on when the waiting ends before. Throws CliError then, and
+ * where partitions are elsewhere than `planned` in the end.
+ */
 export async function untilMoved(
-  { io, json, cluster }: Session,
+  session: Session,
   named: readonly TopicPartition[] | null,
   waitMs: number,
+  planned: readonly Planned[],
 ): Promise<number> {
+  const { io, json, cluster } = session
   const { environment } = io
   const endMs = environment.monotonicMs() + waitMs
   const progress = new Progress(io, 'moving')
@@ -97,16 +105,23 @@ export async function untilMoved(
     isStopped = true
   })
   try {
-    for (let total = 0; ; ) {
+    for (let total = 0, goingMs = environment.monotonicMs(); ; ) {
       const moves = among(await movesUnderWay(cluster), named)
       total = Math.max(total, moves.length)
-      if (moves.length === 0) {
+      const left = moves.length > 0 ? moves : await elsewhere(session, planned)
+      if (left.length === 0) {
         if (!json) io.note('all replicas are where they should be')
         return EXIT_OK
       }
+      if (moves.length > 0) goingMs = environment.monotonicMs()
+      else if (environment.monotonicMs() - goingMs > HEARD_MS)
+        throw new CliError(
+          `not where they were to be: ${namesOf(left)}. Somebody has called that off, or moved them elsewhere`,
+          EXIT_FAILED,
+        )
       if (isStopped || environment.monotonicMs() + LOOK_MS > endMs)
         throw new CliError(
-          `still being moved: ${namesOf(moves)}. That goes on: 'millrace partition move' shows how far, and --cancel takes it back`,
+          `still being moved: ${namesOf(left)}. That goes on: 'millrace partition move' shows how far, and --cancel takes it back`,
           EXIT_FAILED,
         )
       const parts = io.statusColumns === null ? [] : await copiedParts(cluster, moves)
@@ -119,6 +134,19 @@ export async function untilMoved(
     unsubscribe()
     progress.end()
   }
+}
+
+type Planned = TopicPartition & { readonly replicas: readonly number[] }
+
+/** The partitions that are on other brokers than planned. One that is deleted is nowhere. */
+async function elsewhere(session: Session, planned: readonly Planned[]): Promise<readonly Planned[]> {
+  if (planned.length === 0) return planned
+  const all = await everyPartition(session, true)
+  const present = new Map(all.map(({ topic, index, replicas }) => [partitionKey(topic, index), replicas]))
+  return planned.filter(
+    ({ topic, partition, replicas }) =>
+      !isSameSet(present.get(partitionKey(topic, partition)) ?? replicas, replicas),
+  )
 }
 
 /** The moves of the named partitions, or all. */

@@ -58,7 +58,7 @@ async function runMoves(plan: Plan): Promise<SuiteFindings> {
           { what: 'the move', unit: 's', ours: ours('move') },
         ],
         notes: [
-          `${MOVED_PARTITIONS} partitions go from one of three brokers to another at the pace that brokers have by themselves, while producers write to another topic as fast ` +
+          `${MOVED_BYTES / 1e9} GB in ${MOVED_PARTITIONS} partitions go from one of three brokers to another at the pace that brokers have by themselves, while producers write to another topic as fast ` +
             'as they can. Beside it what they write before and after. All brokers and the client share the machine.',
         ],
       },

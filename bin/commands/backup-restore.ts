@@ -33,7 +33,7 @@ async function backupRestore(
   const progress = new Progress(io, 'restore')
   const startMs = environment.monotonicMs()
   const { restored, head } = await withRepository(io, place, options, async (repository) => {
-    const heads = await repository.heads()
+    const heads = await repository.heads((fault) => io.note(`passed over: ${fault}`))
     const head = heads.filter(({ takenAtMs }) => takenAtMs <= untilMs).at(-1)
     if (head === undefined)
       throw new CliError(

@@ -119,7 +119,7 @@ class Schedule {
       Number.POSITIVE_INFINITY,
       () => this.#isStopped,
     )
-    const last = (await this.#repository.heads()).at(-1)
+    const last = (await this.#repository.heads((fault) => this.#io.note(fault))).at(-1)
     this.#lastMs = last?.takenAtMs ?? null
     this.#behindCount = last?.behindCount ?? 0
   }

@@ -61,7 +61,9 @@ async function backupCreate(
 
 /** `backup list`: what there is, oldest first. */
 async function backupList(io: Io, json: boolean, place: string, options: PlaceOptions): Promise<number> {
-  const heads = await withRepository(io, place, options, (repository) => repository.heads())
+  const heads = await withRepository(io, place, options, (repository) =>
+    repository.heads((fault) => io.note(fault)),
+  )
   if (json) for (const head of heads) await io.out(`${JSON.stringify(shownBackup(head))}\n`)
   else if (heads.length === 0) io.note('there is no backup')
   else {

@@ -142,3 +142,9 @@ it('a duty of a broker that is not there can’t be ended', async () => {
       notes: [expect.stringContaining('there is no broker 9: the cluster has')],
     })
 })
+
+it('maintenance does not take the place of a drain', async () => {
+  await say('broker drain 1')
+  expect((await say('broker maintenance 1')).notes.join()).toContain('broker 1 is draining')
+  await say('broker drain 1 --cancel')
+})

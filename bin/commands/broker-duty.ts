@@ -78,7 +78,18 @@ async function brokerMaintenance(session: Session, id: number, options: DutyOpti
     return exitCode
   }
   await relievable(session, id)
+  const before = (await brokerDuties(session.cluster)).get(id)
+  if (before === 'draining' || before === 'leaving')
+    throw new CliError(
+      `broker ${id} is ${before}, and gives its leaderships away already: 'millrace broker drain ${id} --cancel' ends that`,
+      EXIT_FAILED,
+    )
   await giveDuty(session.cluster, id, 'maintenance')
+  const alone = (await replicasOn(session, id)).filter(({ replicas }) => replicas.length === 1)
+  if (alone.length > 0 && !session.json)
+    session.io.note(
+      `nobody else can lead ${namesOf(alone.map(({ topic, index }) => ({ topic, partition: index })))}: there is no other replica`,
+    )
   const leads = async (): Promise<readonly PartitionOf[]> =>
     (await everyPartition(session, true)).filter(({ leaderId }) => leaderId === id)
   if (waitMs !== null) await untilNone(session, waitMs, 'handing over', leads)
@@ -178,6 +189,16 @@ async function showShare(session: Session, id: number, isFenced: boolean): Promi
   return EXIT_OK
 }
 
+/** Says whether waiting longer for these partitions helps. */
+function outlookOf(partitions: readonly PartitionOf[], isNoneMoved: boolean): string {
+  if (partitions.every(({ leaderId }) => leaderId < 0))
+    return "That has no leader, and can't be moved without one: see 'millrace cluster health'"
+  if (isNoneMoved) return 'None of it is moved yet: perhaps no other broker can take it'
+  return partitions.every(({ replicas }) => replicas.length === 1)
+    ? 'That has no other replica'
+    : 'The cluster goes on with it'
+}
+
 /** Waits until nothing is left. The cluster goes on when the waiting ends before. Throws CliError. */
 async function untilNone(
   session: Session,
@@ -204,16 +225,17 @@ async function untilNone(
         from === null ? [] : (await movesUnderWay(cluster)).filter(({ removing }) => removing.includes(from))
       const nowMs = environment.monotonicMs()
       if (moves.length > 0) goingMs = nowMs
-      if (from !== null && nowMs - goingMs > STUCK_MS)
+      const isStuck = from !== null && nowMs - goingMs > STUCK_MS
+      if (isStuck && !(await brokerDuties(cluster)).has(from))
+        throw new CliError(`somebody has called it off: broker ${from} keeps ${names}`, EXIT_FAILED)
+      if (isStuck)
         throw new CliError(
           `no broker can take ${names}: start one more, and it goes on by itself; or let them have fewer replicas ('millrace partition move')`,
           EXIT_FAILED,
         )
       if (isStopped || nowMs + LOOK_MS > endMs)
         throw new CliError(
-          from !== null && moves.length === 0
-            ? `still there: ${names}. None of it is moved yet: perhaps no other broker can take it`
-            : `still there: ${names}. The cluster goes on with it`,
+          `still there: ${names}. ${outlookOf(partitions, from !== null && moves.length === 0)}`,
           EXIT_FAILED,
         )
       const parts = io.statusColumns === null ? [] : await copiedParts(cluster, moves)
@@ -253,7 +275,11 @@ export function brokerDutyCommands(broker: Command, wiring: Wiring): void {
     .argument('<id>', 'its number', parseWhole)
     .description('give a broker that has joined its share of replicas and leaders')
     .option('-d, --dry-run', 'only show what would be moved')
-    .option('--throttle <rate>', 'copy at most so much a second (20MB), until it is done', parseByteRate)
+    .option(
+      '--throttle <rate>',
+      'copy at most so much a second (20MB); --wait takes that back at the end',
+      parseByteRate,
+    )
     .option('--wait <duration>', 'wait until it is done, so long (1h)')
     .action((id: number, options: AddOptions) =>
       wiring.client(add, (session) => brokerAdd(session, id, options)),

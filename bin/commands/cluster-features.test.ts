@@ -28,7 +28,9 @@ it('the finalisation of new levels is held back, and let go on', async () => {
   ])
   expect(await isAutomatic()).toMatch(/false/)
   expect((await say('cluster features --hold --json')).notes).toEqual([])
+  expect((await say('cluster features --upgrade')).notes.join()).toContain('--no-hold ends that')
   await say('cluster features --no-hold')
+  expect((await say('cluster features')).notes).toEqual([])
   expect(await isAutomatic()).toMatch(/true/)
 })
 

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { brokersOf } from '../../src/client/cluster-admin.ts'
-import { alterConfigs } from '../../src/client/config-admin.ts'
+import { alterConfigs, describeConfigs } from '../../src/client/config-admin.ts'
 import { describeFeatures, type FeatureDescription, upgradeFeatures } from '../../src/client/feature-admin.ts'
 import { EXIT_OK } from '../exit-code.ts'
 import type { Session } from '../session.ts'
@@ -46,6 +46,9 @@ async function clusterFeatures(
   const rows = features.map((one) => [one.feature, one.level, levelState(one)])
   const heading = [{ title: 'FEATURE' }, { title: 'LEVEL', numeric: true }, { title: 'STATE' }]
   await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
+  const [automatic] = await describeConfigs(cluster, { kind: 'broker', name: '' }, [AUTOMATIC])
+  if (hold === undefined && automatic?.value === 'false')
+    io.note('new levels are held until --upgrade; --no-hold ends that')
   return EXIT_OK
 }
 

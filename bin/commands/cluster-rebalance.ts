@@ -58,7 +58,13 @@ export async function carryOutPlan(
   if (isDone && bytesPerSecond !== undefined && copying.length > 0)
     await throttle(session.cluster, copying, bytesPerSecond)
   const plans = plan.map((move) => ({ ...move, isLed: true }))
-  return carryOut(session, plans, !isDone)
+  const exitCode = await carryOut(session, plans, !isDone)
+  if (exitCode !== EXIT_OK && bytesPerSecond !== undefined)
+    await unthrottle(
+      session.cluster,
+      copying.map(({ topic }) => topic),
+    )
+  return exitCode
 }
 
 /** Waits for the partitions of a plan, has their preferred replicas lead, and takes the throttle back. */
@@ -68,7 +74,7 @@ export async function untilBalanced(
   waitMs: number,
   bytesPerSecond: number | undefined,
 ): Promise<number> {
-  const exitCode = plan.length === 0 ? EXIT_OK : await untilMoved(session, plan, waitMs)
+  const exitCode = plan.length === 0 ? EXIT_OK : await untilMoved(session, plan, waitMs, plan)
   // Who does not lead by then will when the brokers look for it the next time.
   if (plan.length > 0)
     await electLeaders(session.cluster, plan, 'preferred').catch((error: unknown) => {
@@ -88,7 +94,11 @@ export function clusterRebalanceCommand(cluster: Command, wiring: Wiring): void 
     .command('rebalance')
     .description('even out bytes, replicas and leaders over the brokers; without --yes: show how')
     .option('--yes', 'do it')
-    .option('--throttle <rate>', 'copy at most so much a second (20MB), until it is done', parseByteRate)
+    .option(
+      '--throttle <rate>',
+      'copy at most so much a second (20MB); --wait takes that back at the end',
+      parseByteRate,
+    )
     .option('--wait <duration>', 'wait until it is done, so long (1h)')
     .option('--cancel', 'take back all that is being moved, and throttles')
     .action((options: RebalanceOptions) =>

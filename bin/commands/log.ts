@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { nodeOfReplica } from '../../src/base/replica-id.ts'
+import { METADATA_TOPIC } from '../../src/broker/metadata/internal-topics.ts'
 import { loadCompression } from '../../src/protocol/compression.ts'
 import type { FileLock, FileSystem } from '../../src/storage/files/file-system.ts'
 import { StorageError } from '../../src/storage/files/storage-error.ts'
@@ -8,7 +9,13 @@ import type { Finding, FindingKind, Remedy } from '../../src/storage/inspection/
 import { inspectionTarget } from '../../src/storage/inspection/inspection-target.ts'
 import { type CheckReport, checkLog } from '../../src/storage/inspection/log-check.ts'
 import { applyRemedy, keptAt, remediesOf } from '../../src/storage/inspection/log-repair.ts'
-import { goOnAlone, haveOtherCopies, othersOf } from '../../src/storage/inspection/only-copy.ts'
+import {
+  goOnAlone,
+  haveOtherCopies,
+  isVoter,
+  lacksMajority,
+  othersOf,
+} from '../../src/storage/inspection/only-copy.ts'
 import { noteRecovery } from '../../src/storage/inspection/unsafe-recovery.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../exit-code.ts'
 import type { Io } from '../io.ts'
@@ -47,6 +54,8 @@ interface RepairOptions {
   readonly acceptLoss?: boolean
   /** Also makes the copies here the only ones: those of other brokers are gone for good. */
   readonly onlyCopy?: boolean
+  /** With `onlyCopy`: these brokers are gone, and logs that can go on without them are left as they are. */
+  readonly lost?: readonly number[] | undefined
 }
 
 /** The `log repair` command: mends what a check finds and can be mended without loss, only with `yes`. */
@@ -63,7 +72,7 @@ export async function logRepair(
       if (count > 0 && options.yes !== true) return EXIT_FAILED
     }
     if (options.onlyCopy === true) {
-      const count = await goOnWithoutOthers(io, json, fileSystem, path, options.yes === true)
+      const count = await goOnWithoutOthers(io, json, fileSystem, path, options)
       if (count > 0 && options.yes !== true) return EXIT_FAILED
     }
     const before = await check(io, fileSystem, path, false)
@@ -137,15 +146,17 @@ async function goOnWithoutOthers(
   json: boolean,
   fileSystem: FileSystem,
   path: string,
-  isDone: boolean,
+  options: RepairOptions,
 ): Promise<number> {
+  const isDone = options.yes === true
   const logs = await lossesOf(fileSystem, path)
   if (logs.some(({ lost }) => lost.length > 0))
     throw new CliError('records are missing here: --accept-loss says which, and goes on without them')
   // A copy that nobody has begun to fill is one of many on a new disk: it counts only where it is named.
   const isNamed = logs.length === 1 && logs[0]!.directory !== path.replace(/\/+$/, '')
-  const isBlank = ({ group }: (typeof logs)[number]): boolean => group.marks.last().voters.length === 0
-  const copies = logs.filter((log) => othersOf(log.group).length > 0 || (isNamed && isBlank(log)))
+  const isBlank = ({ group }: Copy): boolean => group.marks.last().voters.length === 0
+  const shared = logs.filter((log) => othersOf(log.group).length > 0 || (isNamed && isBlank(log)))
+  const copies = isNamed ? shared : leaderless(io, shared, options.lost)
   if (isDone && copies.length > 0) {
     const { directory } = copies[0]!
     const partitions = copies.map(({ topic, partition, endOffset, group }) => {
@@ -176,12 +187,39 @@ async function goOnWithoutOthers(
       await io.out(`${isDone ? 'goes on alone' : 'would go on alone'}: ${what}\n`)
     }
   }
-  if (copies.length === 0) io.note('no other broker has a vote on what is here')
+  if (copies.length === 0)
+    io.note(
+      shared.length === 0 ? 'no other broker has a vote on what is here' : 'nothing here has to go on alone',
+    )
   else
     io.note(
       `What only ${gone.size === 0 ? 'the lost copy' : `broker ${[...gone].join(' and ')}`} had is lost, and no broker may ever run with that data again.${isDone ? '' : ' Nothing was changed: --yes does it, and is right only for what cluster health names as without a leader'}`,
     )
   return copies.length
+}
+
+type Copy = Awaited<ReturnType<typeof lossesOf>>[number]
+
+/**
+ * The copies that are to go on alone where none is named: one that does outranks all others, also whole ones at brokers that are well.
+ * @throws CliError where it can't be told which brokers are `lost`
+ */
+function leaderless(io: Io, shared: readonly Copy[], lost: readonly number[] | undefined): Copy[] {
+  const others = [...new Set(shared.flatMap(({ group }) => nodesOf(group)))].sort((a, b) => a - b)
+  if (lost === undefined && others.length > 2)
+    throw new CliError(
+      `brokers ${others.join(', ')} have votes on what is here: 'millrace unsafe-recover --lost' says which of them are gone for good`,
+      EXIT_USAGE,
+    )
+  return shared.filter(({ topic, partition, endOffset, group }) => {
+    if (lost !== undefined && !lacksMajority(group, lost)) return false
+    // Every broker follows the metadata, and without them nothing goes on.
+    if (isVoter(group) || topic === METADATA_TOPIC) return true
+    io.note(
+      `${topic} [${partition}] was being filled here, up to offset ${endOffset}: it goes on alone only where it is named`,
+    )
+    return false
+  })
 }
 
 /** The brokers that have the other copies. */

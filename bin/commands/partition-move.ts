@@ -44,20 +44,19 @@ async function partitionMove(
     words.length === 0 ? null : (await Promise.all(words.map((word) => partitionsOf(session, word)))).flat()
   const places = named?.map(({ topic, index }) => ({ topic, partition: index })) ?? null
   if (cancel === true) return cancelMoves(session, places)
-  const exitCode = isChange ? await changeReplicas(session, named, options) : EXIT_OK
+  const planned = isChange ? await plansFor(session, named, options) : []
+  const exitCode = isChange ? await changeReplicas(session, planned, options) : EXIT_OK
   if (exitCode !== EXIT_OK || options.dryRun === true) return exitCode
-  if (waitMs !== null) return untilMoved(session, places, waitMs)
+  if (waitMs !== null) return untilMoved(session, places, waitMs, planned)
   return isChange ? EXIT_OK : showMoves(session, places)
 }
 
 async function changeReplicas(
   session: Session,
-  named: readonly PartitionOf[] | null,
+  planned: readonly MovePlan[],
   options: MoveOptions,
 ): Promise<number> {
-  const plans = (await plansFor(session, named, options)).filter(
-    ({ before, replicas }) => before.join() !== replicas.join(),
-  )
+  const plans = planned.filter(({ before, replicas }) => before.join() !== replicas.join())
   const exitCode = await carryOut(session, plans, options.dryRun === true)
   if (plans.length === 0 && !session.json)
     session.io.note('all replicas are, or are on their way, where they should be')

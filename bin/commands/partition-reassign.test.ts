@@ -63,7 +63,35 @@ it('partition reassign --cancel takes back what is under way, and its throttles'
     'not moved any more: t [0]',
   ])
   expect((await say('config get topic t --json')).out).not.toContain('0:1')
+  // Its leader has yet to let go of the replica that it was filling.
+  await say('partition move t --wait 20s')
   expect(await replicas()).toEqual([[1], [1]])
+})
+
+const planOf = (...moves: (readonly [partition: number, to: number])[]): string =>
+  file(
+    JSON.stringify({
+      partitions: moves.map(([partition, to]) => ({ topic: 't', partition, replicas: [to] })),
+    }),
+  )
+const isThrottled = async () => (await say('config get broker 1 --json')).out.includes('"1000000"')
+
+it('a plan that is refused leaves no throttle, and one that names a partition twice is refused', async () => {
+  expect(
+    (await say(`partition reassign --file ${planOf([0, 9])} --execute --throttle 1000000`)).exitCode,
+  ).not.toBe(0)
+  expect(await isThrottled()).toBe(false)
+  expect((await say(`partition reassign --file ${planOf([0, 2], [0, 1])} --execute`)).exitCode).toBe(2)
+})
+
+it('a throttle outlasts the end of another plan, and who waits for a move hears that it was called off', async () => {
+  const waiting = say(`partition reassign --file ${planOf([0, 3])} --execute --throttle 1000000 --wait 1m`)
+  while ((await say('partition move --json')).lines.length === 0);
+  expect((await say(`partition reassign --file ${planOf([1, 1])} --verify`)).exitCode).toBe(0)
+  expect(await isThrottled()).toBe(true)
+  await say('partition move t:0 --cancel')
+  const { exitCode, notes } = await waiting
+  expect([exitCode, notes.join()]).toEqual([1, expect.stringContaining('not where they were to be: t [0]')])
 })
 
 it('partition reassign says what is wrong with a file', async () => {

@@ -79,12 +79,13 @@ async function executePlan(
   const decisions = plan.length === 0 ? [] : await reassign(cluster, plan)
   const refused = decisions.flatMap(({ error }) => (error === null ? [] : [error]))
   const exitCodes = refused.map((error) => report(io, json, error))
+  if (exitCodes.length > 0 && options.throttle !== undefined) await unthrottle(cluster, topicsOf(plan))
   if (exitCodes.length > 0) return exitCodes[0]!
   if (waitMs === null) {
     if (!json) io.note('under way; what was printed is how it was. --verify tells when it is done')
     return EXIT_OK
   }
-  const exitCode = await untilMoved(session, plan, waitMs)
+  const exitCode = await untilMoved(session, plan, waitMs, plan)
   if (options.throttle !== undefined) await unthrottle(cluster, topicsOf(plan))
   return exitCode
 }

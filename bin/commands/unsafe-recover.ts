@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
 import type { FileSystem } from '../../src/storage/files/file-system.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../exit-code.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../exit-code.ts'
 import type { Io } from '../io.ts'
-import { parseDirectory } from '../parse.ts'
+import { collectWholes, parseDirectory } from '../parse.ts'
 import type { Wiring } from '../wiring.ts'
 import { logRepair } from './log.ts'
 
@@ -11,7 +11,7 @@ const WARNING = `Most replicas of some partitions are gone for good, and the cop
 - what consumers, groups and transactions have seen of these: they may see other records at the same offsets.
 Start the lost brokers again instead, if there is any way. If not, no broker may ever run with their old data.`
 
-/** `unsafe-recover`: has the copies in a data directory go on alone. Without `yes` it only says what that means. */
+/** `unsafe-recover`: has the copies in a data directory go on alone. Without `isDone` it only says what that means. `lost`: the brokers that are gone. */
 export async function unsafeRecover(
   io: Io,
   json: boolean,
@@ -19,6 +19,7 @@ export async function unsafeRecover(
   directory: string,
   partitions: readonly string[],
   isDone: boolean,
+  lost?: readonly number[],
 ): Promise<number> {
   if (!json) io.note(WARNING)
   const root = directory.replace(/\/+$/, '')
@@ -28,9 +29,15 @@ export async function unsafeRecover(
       throw new CliError(`'${word}' names no partition: TOPIC:PARTITION does, such as orders:0`, EXIT_USAGE)
     return `${root}/${topic}-${index}`
   })
+  for (const [at, path] of paths.entries())
+    if ((await fileSystem.stat(path)) === null)
+      throw new CliError(
+        `there is no copy of ${partitions[at]} in ${root}: nothing was changed`,
+        EXIT_NOT_FOUND,
+      )
   let exitCode = EXIT_OK
   for (const path of paths.length === 0 ? [root] : paths) {
-    const found = await logRepair(io, json, fileSystem, path, { onlyCopy: true, yes: isDone })
+    const found = await logRepair(io, json, fileSystem, path, { onlyCopy: true, yes: isDone, lost })
     if (found !== EXIT_OK) exitCode = found
   }
   if (isDone && exitCode === EXIT_OK && !json)
@@ -47,12 +54,18 @@ export function unsafeRecoverCommand(program: Command, wiring: Wiring): void {
     )
     .argument('<directory>', 'its data directory', parseDirectory)
     .argument('[topic:partition...]', 'these partitions only')
+    .option(
+      '--lost <id,...>',
+      'the brokers that are gone: only what has no leader without them goes on alone',
+      collectWholes,
+    )
     .option('--yes', 'do it')
-    .action((directory: string, partitions: string[], { yes }: { yes?: boolean }) =>
-      wiring.local(recover, async (io, json) => {
-        const { nodeFileSystem } = await import('../../src/storage/files/node-file-system.ts')
-        return unsafeRecover(io, json, nodeFileSystem, directory, partitions, yes === true)
-      }),
+    .action(
+      (directory: string, partitions: string[], { yes, lost }: { yes?: boolean; lost?: readonly number[] }) =>
+        wiring.local(recover, async (io, json) => {
+          const { nodeFileSystem } = await import('../../src/storage/files/node-file-system.ts')
+          return unsafeRecover(io, json, nodeFileSystem, directory, partitions, yes === true, lost)
+        }),
     )
   wiring.example(
     recover,

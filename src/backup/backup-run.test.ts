@@ -394,3 +394,38 @@ describe('a backup', () => {
     expect((await verify(backups.repository, true)).faults).toEqual([`${path} is missing`])
   })
 })
+
+describe('files at the place', () => {
+  /** Two backups in a directory. */
+  async function twoBackups() {
+    const fileSystem = new MemoryFileSystem()
+    const backups = new MemoryBackups(new DirectoryStore('/b', fileSystem, systemEnvironment))
+    const { source } = await someLogs()
+    for (const _ of [1, 2]) await backups.take(source)
+    return { fileSystem, backups, source }
+  }
+
+  it('that are somebody else’s are neither read nor deleted', async () => {
+    const { fileSystem, backups, source } = await twoBackups()
+    for (const key of ['backups/notes', 'mine/report.tmp']) await backups.store.put(key, Buffer.from('x'))
+    await backups.take(source)
+    expect(await verify(backups.repository, false)).toMatchObject({ backupCount: 3, faults: [] })
+    expect(await fileSystem.list('/b/mine')).toEqual(['report.tmp'])
+  })
+
+  it.each([
+    ['is empty', () => ''],
+    ['has another time', (text: string) => text.replace('"takenAtMs":1', '"takenAtMs":2')],
+  ])('of which one %s leave the other backups to be restored, and all packs', async (_, change) => {
+    const { fileSystem, backups } = await twoBackups()
+    const { store, repository } = backups
+    const key = 'backups/0000000001'
+    const changed = Buffer.from(change(fileSystem.peek(`/b/${key}`).toString('latin1')), 'latin1')
+    await store.delete(key)
+    await store.put(key, changed)
+    expect(await repository.heads(() => {})).toMatchObject([{ sequence: 2 }])
+    const faults = [expect.stringContaining(key)]
+    expect(await verify(repository, false)).toMatchObject({ backupCount: 2, faults })
+    await expect(repository.delete([], () => true)).rejects.toMatchObject({ fault: 'damaged' })
+  })
+})

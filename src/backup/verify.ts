@@ -26,11 +26,13 @@ export async function verify(
   onProgress: (doneBytes: number, totalBytes: number) => void = () => {},
 ): Promise<Verified> {
   const { store } = repository
-  const backups = await repository.read(await repository.heads())
+  const faults: string[] = []
+  const heads = await repository.heads((fault) => faults.push(fault))
+  const backups = await repository.read(heads, (fault) => faults.push(fault))
+  const backupCount = backups.length + faults.length
   const packs = new Map<string, PackRef>()
   for (const backup of backups) for (const pack of backup.packs) packs.set(pack.name, pack)
   const totalBytes = [...packs.values()].reduce((sum, { byteLength }) => sum + byteLength, 0)
-  const faults: string[] = []
   const lost = await repository.lostPacks([...packs.values()])
   faults.push(...lost.values())
   const extents = new Map<string, readonly Extent[]>()
@@ -54,7 +56,7 @@ export async function verify(
   }
   if (faults.length === 0) for (const backup of backups) faults.push(...gapsOf(backup, extents))
   const partial = backups.filter(({ behindCount }) => behindCount > 0)
-  return { backupCount: backups.length, partial, packCount: packs.size, byteLength: totalBytes, faults }
+  return { backupCount, partial, packCount: packs.size, byteLength: totalBytes, faults }
 }
 
 async function noting(faults: string[], work: () => Promise<void>): Promise<void> {

@@ -2,6 +2,7 @@ import { isKafkaError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import { alterConfigs, type ConfigChange } from './config-admin.ts'
 import type { TopicPartition } from './position.ts'
+import { movesUnderWay } from './reassignments.ts'
 
 const RATES = ['leader.replication.throttled.rate', 'follower.replication.throttled.rate'] as const
 const LEADERS = 'leader.replication.throttled.replicas'
@@ -40,11 +41,15 @@ export async function throttle(
   }
 }
 
-/** Takes the throttles of these topics back, and those of all brokers. Throws KafkaError. */
+/** Takes the throttles of these topics back, and those of all brokers, but for what is still being copied. Throws KafkaError. */
 export async function unthrottle(cluster: Cluster, topics: Iterable<string>): Promise<void> {
-  await onBrokers(cluster, new Map(RATES.map((name) => [name, null])))
+  const copied = new Set(
+    (await movesUnderWay(cluster)).filter(({ adding }) => adding.length > 0).map(({ topic }) => topic),
+  )
+  if (copied.size === 0) await onBrokers(cluster, new Map(RATES.map((name) => [name, null])))
   const none = new Map([LEADERS, FOLLOWERS].map((name) => [name, null]))
-  for (const topic of new Set(topics)) await alterConfigs(cluster, { kind: 'topic', name: topic }, none)
+  for (const topic of new Set(topics))
+    if (!copied.has(topic)) await alterConfigs(cluster, { kind: 'topic', name: topic }, none)
 }
 
 async function onBrokers(cluster: Cluster, changes: ReadonlyMap<string, ConfigChange>): Promise<void> {

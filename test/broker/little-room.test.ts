@@ -15,8 +15,8 @@ let cluster: MemoryCluster
 afterEach(() => cluster.stop())
 
 /** Brokers whose topic `large` has some megabytes, and `t` a record. */
-async function started(count: number): Promise<void> {
-  cluster = await MemoryCluster.start({ 'connections.max.silent.ms': '0' }, count)
+async function started(count: number, settings: Readonly<Record<string, string>> = {}): Promise<void> {
+  cluster = await MemoryCluster.start({ 'connections.max.silent.ms': '0', ...settings }, count)
   for (const name of ['large', 't'])
     expect(
       await cluster.done(createTopics(cluster.members[0]!.client, [name], {}, { replicationFactor: count })),
@@ -60,6 +60,16 @@ describe('a disk with little room', () => {
     await deleteLarge(only!)
     await cluster.pass(3000)
     expect((await answerOf(only!)).errorCode).toBe(NONE)
+  })
+
+  it('is said to be full as soon as records are refused', async () => {
+    await started(1, { 'http.listener': '127.0.0.1:0' })
+    const [only] = cluster.members
+    leave(only!, SCARCE)
+    await cluster.pass(5000)
+    expect(await (await fetch(`${only!.broker.httpUrl}/health/ready`)).json()).toMatchObject({
+      diskFull: true,
+    })
   })
 
   it('that others have used up altogether gives its reserve for the deletion that frees some', async () => {

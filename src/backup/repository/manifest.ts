@@ -66,6 +66,11 @@ export function backupKey(sequence: number): string {
   return `${BACKUPS}${String(sequence).padStart(SEQUENCE_DIGITS, '0')}`
 }
 
+/** Whether a key is that of a backup, and not of a file that somebody else has put there. */
+export function isBackupKey(key: string): boolean {
+  return key === backupKey(Number(key.slice(BACKUPS.length)))
+}
+
 /** The part of a head that tells of partitions which are behind. */
 export function behindOf(partitions: readonly BackedPartition[]): Pick<BackupHead, 'behindCount' | 'behind'> {
   const names = partitions
@@ -95,8 +100,17 @@ export function encodeBackup({ partitions, packs, sweptAtMs, ...head }: Backup):
     ])
   }
   const body = gzipSync(JSON.stringify({ topics: [...topics.values()], packs, sweptAtMs }))
-  const line = JSON.stringify({ format: FORMAT, ...head, bodyDigest: digestOf(body) })
+  const line = JSON.stringify({
+    format: FORMAT,
+    ...head,
+    bodyDigest: digestOf(body),
+    headDigest: headDigestOf(head),
+  })
   return Buffer.concat([Buffer.from(`${line}\n`), body])
+}
+
+function headDigestOf(head: BackupHead): string {
+  return digestOf(Buffer.from(JSON.stringify(head)))
 }
 
 /** Reads the first line of a backup; the position behind it, and the digest of the rest. @throws StoreError `damaged` */
@@ -105,16 +119,27 @@ export function decodeHead(
   name: string,
 ): { readonly head: BackupHead; readonly end: number; readonly bodyDigest: string } {
   const end = bytes.indexOf('\n') + 1
+  const { format, bodyDigest, headDigest, ...head } = lineOf(bytes.toString('utf8', 0, end), name)
+  if (format > FORMAT) throw new StoreError('refused', `${name} is of a newer release`)
+  if (format !== FORMAT || (headDigest !== undefined && headDigest !== headDigestOf(head)))
+    throw new StoreError('damaged', `${name} is damaged: its first line has another digest`)
+  return { head, end, bodyDigest }
+}
+
+/** The first line of a backup. */
+interface HeadLine extends BackupHead {
+  readonly format: number
+  readonly bodyDigest: string
+  /** The first backups had none. */
+  readonly headDigest?: string
+}
+
+function lineOf(text: string, name: string): HeadLine {
   try {
-    const { format, bodyDigest, ...head } = JSON.parse(bytes.toString('utf8', 0, end)) as BackupHead & {
-      readonly format: number
-      readonly bodyDigest: string
-    }
-    if (format === FORMAT) return { head, end, bodyDigest }
+    return { ...JSON.parse(text) }
   } catch (error) {
     throw new StoreError('damaged', `${name} is no backup of Millrace`, { cause: error })
   }
-  throw new StoreError('refused', `${name} is of a newer release`)
 }
 
 /** Reads a backup. @throws StoreError `damaged` */

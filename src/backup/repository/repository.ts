@@ -1,4 +1,4 @@
-import { type ObjectStore, StoreError } from '../store/object-store.ts'
+import { type ObjectStore, type StoredObject, StoreError } from '../store/object-store.ts'
 import {
   BACKUPS,
   type Backup,
@@ -8,6 +8,7 @@ import {
   decodeHead,
   encodeBackup,
   HEAD_BYTES_MAX,
+  isBackupKey,
 } from './manifest.ts'
 import { PACKS, type PackRef } from './pack.ts'
 
@@ -31,6 +32,24 @@ export async function inFew<Item, Result>(
   return results
 }
 
+type OnDamaged = (message: string) => void
+
+/** null: it is damaged, and `onDamaged` was told. @throws StoreError `damaged` where there is nobody to tell */
+async function unlessDamaged<Result>(
+  read: () => Promise<Result>,
+  onDamaged: OnDamaged | undefined,
+): Promise<Result | null> {
+  try {
+    return await read()
+  } catch (error) {
+    if (!(error instanceof StoreError) || error.fault !== 'damaged') throw error
+    if (onDamaged === undefined)
+      throw new StoreError('damaged', `${error.message}. No other backup needs it: without it, all goes on`)
+    onDamaged(error.message)
+    return null
+  }
+}
+
 /** The backups of one cluster in a store. Reading needs no lock; who writes or deletes holds the store's. */
 export class Repository {
   readonly store: ObjectStore
@@ -39,14 +58,22 @@ export class Repository {
     this.store = store
   }
 
-  /** The heads of all backups, oldest first. One that is deleted meanwhile is not among them. */
-  async heads(): Promise<BackupHead[]> {
-    const objects = await this.store.list(BACKUPS)
-    const heads = await inFew(objects, async ({ key }) => {
+  /**
+   * The heads of all backups, oldest first. One that is deleted meanwhile is not among them, nor one of which `onDamaged` is told.
+   * @throws StoreError `damaged` where nobody is told: whoever deletes packs has to know all backups that need them
+   */
+  async heads(onDamaged?: OnDamaged): Promise<BackupHead[]> {
+    const heads = await inFew(await this.#backups(), async ({ key }) => {
       const bytes = await this.#unlessMissing(() => this.store.get(key, 0, HEAD_BYTES_MAX))
-      return bytes === null ? null : decodeHead(bytes, this.#nameOf(key)).head
+      return bytes === null
+        ? null
+        : unlessDamaged(async () => decodeHead(bytes, this.#nameOf(key)).head, onDamaged)
     })
     return heads.filter((head) => head !== null)
+  }
+
+  async #backups(): Promise<StoredObject[]> {
+    return (await this.store.list(BACKUPS)).filter(({ key }) => isBackupKey(key))
   }
 
   async #unlessMissing<Result>(read: () => Promise<Result>): Promise<Result | null> {
@@ -64,20 +91,21 @@ export class Repository {
 
   /** The last backup; null: there is none. */
   async latest(): Promise<Backup | null> {
-    const last = (await this.store.list(BACKUPS)).at(-1)
+    const last = (await this.#backups()).at(-1)
     return last === undefined ? null : this.#read(last.key, last.byteLength)
   }
 
-  /** All of these backups. @throws StoreError */
-  async read(heads: readonly BackupHead[]): Promise<Backup[]> {
+  /** All of these backups, but those of which `onDamaged` is told. @throws StoreError */
+  async read(heads: readonly BackupHead[], onDamaged?: OnDamaged): Promise<Backup[]> {
     const lengths = new Map((await this.store.list(BACKUPS)).map(({ key, byteLength }) => [key, byteLength]))
-    return inFew(heads, ({ sequence }) => {
+    const backups = await inFew(heads, ({ sequence }) => {
       const key = backupKey(sequence)
       const byteLength = lengths.get(key)
       if (byteLength === undefined)
         throw new StoreError('missing', `${this.#nameOf(key)} was deleted meanwhile`)
-      return this.#read(key, byteLength)
+      return unlessDamaged(() => this.#read(key, byteLength), onDamaged)
     })
+    return backups.filter((backup) => backup !== null)
   }
 
   /** The packs that are gone or of another length, by their names, each with a sentence that says so. */

@@ -1,5 +1,6 @@
 import type { Mark } from '../../base/marks.ts'
 import type { ReplicaId } from '../../base/replica-id.ts'
+import { TERMS_SKIPPED } from '../../base/skipped-terms.ts'
 import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'
 import {
   batchBaseOffset,
@@ -18,8 +19,6 @@ import type { Log, LogHooks } from '../../storage/log/log.ts'
 import type { BackedPartition } from '../repository/manifest.ts'
 import { StoreError } from '../store/object-store.ts'
 
-/** Terms that are left out: no replica of the cluster that was backed up has come so far, so that none of them outranks the copy. */
-const TERMS_SKIPPED = 1000
 /**
  * Offsets that are left out, at the least, where a log may have had more records than the backup: whoever had read those, a group or a system on the log,
  * would else pass over new ones. As many as it has are left out where that is more.

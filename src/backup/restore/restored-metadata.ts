@@ -1,3 +1,4 @@
+import { DUTY_OPTIONS } from '../../base/broker-duty.ts'
 import type { ReplicaId } from '../../base/replica-id.ts'
 import { type MetadataEvent, metadataEventCodec } from '../../broker/metadata/metadata-event.ts'
 import type { MetadataState } from '../../broker/metadata/metadata-image.ts'
@@ -26,7 +27,7 @@ export function applyBatch(state: MetadataState, batch: Buffer, fromOffset: numb
  */
 export function newMetadata(state: MetadataState, replica: ReplicaId, wallMs: number): readonly Buffer[] {
   const batches = new EventBatches(metadataEventCodec, BATCH_BYTES_MAX)
-  for (const event of state.checkpoint()) {
+  for (const event of [...state.finalised(), ...state.checkpoint()]) {
     const renewed = renewedEvent(event, replica)
     if (renewed !== null) batches.add([renewed], wallMs)
   }
@@ -41,7 +42,9 @@ function renewedEvent(event: MetadataEvent, replica: ReplicaId): MetadataEvent |
       const { resource, name } = event
       // A broker's own are about its machine; those of every broker have no name.
       const isOfBroker = resource === 'broker' && name !== ''
-      return isOfBroker || (resource === 'access' && name === CLUSTER_KEY) ? null : event
+      if (isOfBroker || (resource === 'access' && name === CLUSTER_KEY)) return null
+      if (resource !== 'broker') return event
+      return { ...event, configs: event.configs.filter(([option]) => !(option in DUTY_OPTIONS)) }
     }
     case 'topic-known': {
       const hadMore = event.partitions.some(({ replicas }) => replicas.length > 1)

@@ -7,6 +7,8 @@ import { type ObjectStore, type StoredObject, StoreError, type StoreLock } from 
 const LOCK_NAME = 'lock'
 const LOCK_AGAIN_MS = 250
 const UNFINISHED = '.tmp'
+/** The folders of objects: all else in the directory is somebody else's. */
+const OWN_FOLDERS = ['backups', 'packs']
 /** The steps in which a large file is synced: brokers whose disk it is too wait for one of them at the most. */
 const SYNCED_BYTES = 16 * 1024 * 1024
 
@@ -109,7 +111,7 @@ export class DirectoryStore implements ObjectStore {
 
   /** Removes files whose process ended while it wrote them. Nobody writes now. */
   async #removeUnfinished(): Promise<void> {
-    for (const name of await this.#fileSystem.list(this.url)) {
+    for (const name of OWN_FOLDERS) {
       const directory = this.#pathOf(name)
       if ((await this.#fileSystem.stat(directory))?.isDirectory !== true) continue
       for (const file of await this.#fileSystem.list(directory))

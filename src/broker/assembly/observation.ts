@@ -149,7 +149,7 @@ export class Observation {
   recovered(directory: DataDirectory): void {
     const openingMs = this.#environment.monotonicMs() - this.#recoveryStartedMs
     this.health.phase = 'loading'
-    this.health.isFull = () => directory.health.isFull
+    this.health.isFull = () => directory.health.refusesRecords
     this.metrics.add(directoryMetrics(directory, this.fileSystem, openingMs))
   }
 

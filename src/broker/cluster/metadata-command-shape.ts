@@ -137,6 +137,7 @@ const COMMANDS: { readonly [Kind in MetadataCommand['kind']]: Shape<Fields<Kind>
     topicId: isUuid,
     partition: int32,
     replicas: nodes,
+    isCalledOff: oneOf(undefined, true, false),
   }),
   'raise-replication': objectOf<Fields<'raise-replication'>>({}),
   'adopt-topics': objectOf<Fields<'adopt-topics'>>({

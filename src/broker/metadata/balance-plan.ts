@@ -5,6 +5,8 @@ export interface BalancedBroker {
   readonly rack: string | null
   /** Whether it gives and takes: one that is not heard, or is to have less, keeps what it has. */
   readonly isOpen: boolean
+  /** The bytes that it may take before its disk has little room; below 0 where it has. Not said: any. */
+  readonly roomBytes?: number | undefined
 }
 
 /** A partition, with its brokers, the preferred leader first. */
@@ -38,6 +40,8 @@ interface Load {
   bytes: number
   replicas: number
   leaders: number
+  /** The room that is left, without that of replicas which it gives away: they are deleted when all is copied. */
+  roomBytes: number
   readonly held: Set<Placed>
 }
 
@@ -73,6 +77,10 @@ export function imbalanceOf(
   return new Plan(brokers, partitions, null).imbalance
 }
 
+function fits({ partition }: Placed, { roomBytes }: Load): boolean {
+  return partition.bytes <= roomBytes
+}
+
 class Plan {
   readonly #loads = new Map<number, Load>()
   readonly #racks = new Map<number, string>()
@@ -87,10 +95,11 @@ class Plan {
     to: number | null,
   ) {
     this.#to = to
-    for (const { id, rack, isOpen } of brokers) {
+    for (const { id, rack, isOpen, roomBytes = Number.POSITIVE_INFINITY } of brokers) {
       const name = rack === null ? `broker ${id}` : `rack ${rack}`
       this.#racks.set(id, name)
-      if (isOpen) this.#loads.set(id, { id, rack: name, bytes: 0, replicas: 0, leaders: 0, held: new Set() })
+      if (isOpen)
+        this.#loads.set(id, { id, rack: name, bytes: 0, replicas: 0, leaders: 0, roomBytes, held: new Set() })
     }
     const openReplicas = (replicas: readonly number[]) => replicas.filter((id) => this.#loads.has(id)).length
     const replicaCount = partitions.reduce((sum, { replicas }) => sum + openReplicas(replicas), 0)
@@ -129,7 +138,7 @@ class Plan {
       const isDouble = (rack: string | undefined): boolean => racks.indexOf(rack) !== racks.lastIndexOf(rack)
       const from = replicas.findLast((id, at) => this.#loads.has(id) && isDouble(racks[at]))
       if (placed.partition.isFixed || from === undefined) continue
-      const others = this.#targets().filter(({ rack }) => !racks.includes(rack))
+      const others = this.#targets().filter((to) => !racks.includes(to.rack) && fits(placed, to))
       const least = others.sort((a, b) => a.bytes + a.replicas - b.bytes - b.replicas)[0]
       if (least === undefined) continue
       this.#move(placed, from, least.id)
@@ -185,7 +194,7 @@ class Plan {
         bytes * (from.bytes - to.bytes - bytes) +
         this.#replica * (from.replicas - to.replicas - this.#replica)
       if (gain <= bestGain || placed.partition.isFixed || to.held.has(placed)) continue
-      if (!this.#keepsRacks(placed, from, to)) continue
+      if (!fits(placed, to) || !this.#keepsRacks(placed, from, to)) continue
       best = placed
       bestGain = gain
     }
@@ -201,6 +210,7 @@ class Plan {
   #move(placed: Placed, from: number, to: number): void {
     this.#count(placed, from, -1)
     this.#count(placed, to, 1)
+    this.#loads.get(to)!.roomBytes -= placed.partition.bytes
     if (placed.replicas[0] === from) {
       this.#loads.get(from)!.leaders--
       this.#loads.get(to)!.leaders++

@@ -133,6 +133,8 @@ export type MetadataCommand =
       readonly partition: number
       /** The brokers that are to have a replica, the preferred leader first. */
       readonly replicas: readonly number[]
+      /** It goes back to where it is: nobody chooses its number of replicas by that. */
+      readonly isCalledOff?: boolean | undefined
     }
   /** Brokers have come: partitions that have fewer replicas than their default, or have lost some, are to get them. */
   | { readonly kind: 'raise-replication' }

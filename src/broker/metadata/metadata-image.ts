@@ -251,6 +251,12 @@ export class MetadataState implements MetadataImage {
     this.levelsEpoch = other.levelsEpoch
   }
 
+  /** The event of its levels, if any are finalised. It comes first, so that a release that can't read the rest finds out by it. */
+  *finalised(): Generator<MetadataEvent, void, undefined> {
+    if (this.levels.size > 0)
+      yield { kind: 'features-finalised', epoch: this.levelsEpoch, levels: [...this.levels] }
+  }
+
   /** An event for each thing that there is, with all of it. */
   *checkpoint(): Generator<MetadataEvent, void, undefined> {
     yield { kind: 'producer-ids-allocated', brokerId: this.nodeId, end: this.nextProducerId }

@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { FIRST_GENERATION, replicaIdOf } from '../../base/replica-id.ts'
+import { leastNumberIn } from '../../base/skipped-terms.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { Decision, Machine, Now } from '../../machine/machine.ts'
 import { NO_DECISION } from '../../machine/machine.ts'
@@ -73,9 +74,12 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
   /** Metadata are small. */
   readonly checkpointSizes = { behindBytesMin: 16 * 1024, sliceBytesMin: 4096 }
   readonly #options: BrokerOptions
+  readonly #leastProducerId: number
   readonly #deletions = new TopicDeletions()
 
-  constructor(clusterId: string, options: BrokerOptions) {
+  /** `term`: that of the leader whose machine it is. */
+  constructor(clusterId: string, options: BrokerOptions, term = 0) {
+    this.#leastProducerId = leastNumberIn(term)
     this.state = new MetadataState(clusterId, options.nodeId)
     this.#options = options
   }
@@ -92,9 +96,7 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
   }
 
   *checkpoint(): Generator<MetadataEvent, void, undefined> {
-    // First, so that a release that can't read the rest finds out by them.
-    const { levels, levelsEpoch: epoch } = this.state
-    if (levels.size > 0) yield { kind: 'features-finalised', epoch, levels: [...levels] }
+    yield* this.state.finalised()
     for (const [id, name] of [...this.deleted]) yield { kind: 'deletion-known', id, name }
     yield* this.state.checkpoint()
   }
@@ -290,7 +292,7 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
   }
 
   #allocateProducerIds(command: CommandOf<'allocate-producer-ids'>): Verdict {
-    const first = this.state.nextProducerId
+    const first = Math.max(this.state.nextProducerId, this.#leastProducerId)
     const end = first + PRODUCER_ID_BLOCK
     assert(Number.isSafeInteger(end), 'producer ids do not run out')
     return {

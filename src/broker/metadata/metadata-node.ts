@@ -163,7 +163,7 @@ export class MetadataNode {
       logger,
       batchBytesMax: BATCH_BYTES_MAX,
       begin: () => {
-        const machine = new MetadataMachine(clusterId, options)
+        const machine = new MetadataMachine(clusterId, options, log.leaderEpoch)
         return { machine, serves: () => this.#catchUp(machine, log.endOffset) }
       },
       committed: {

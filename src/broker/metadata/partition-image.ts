@@ -19,7 +19,7 @@ export interface PartitionImage {
   readonly leaderEpoch: number
   /** The place of the voters' mark within the epoch; -1: no leader has reported yet. */
   readonly minor: number
-  /** While a change of them is under way those of before it: the others are among the learners. */
+  /** While a change of them is under way those of before it: the others are among the learners. In the order in which they were wanted last. */
   readonly voters: readonly ReplicaId[]
   /**
    * The replicas that the leader fills and may make voters at any time, without another word. Their brokers keep them until it reports that
@@ -77,7 +77,7 @@ export function reportedPartition(
     leader,
     leaderEpoch,
     minor,
-    voters: isSameList(voters, partition.replicaIds) ? partition.replicaIds : voters,
+    voters: [partition.replicaIds, partition.voters].find((known) => isSameSet(voters, known)) ?? voters,
     learners: learners.length === 0 ? NO_LEARNERS : learners,
     isr: isSameList(isr, partition.replicas) ? partition.replicas : isr,
   }
@@ -89,7 +89,8 @@ export function changedPartition(
   replicaIds: readonly ReplicaId[],
 ): PartitionImage {
   const isOriginal = partition.isOriginal && isSameSet(replicaIds, partition.replicaIds)
-  return { ...partition, replicas: replicaIds.map(nodeOfReplica), replicaIds, isOriginal }
+  const voters = isSameSet(replicaIds, partition.voters) ? replicaIds : partition.voters
+  return { ...partition, replicas: replicaIds.map(nodeOfReplica), replicaIds, voters, isOriginal }
 }
 
 /** Every replica that its broker has to keep, the wanted ones first. A name that is not among them never is again. */
@@ -126,6 +127,7 @@ export function isSameList<Element>(one: readonly Element[], other: readonly Ele
   return one === other || (one.length === other.length && one.every((element, at) => element === other[at]))
 }
 
-function isSameSet<Element>(one: readonly Element[], other: readonly Element[]): boolean {
+/** True when two lists, each without repetitions, have the same elements. */
+export function isSameSet<Element>(one: readonly Element[], other: readonly Element[]): boolean {
   return one.length === other.length && one.every((element) => other.includes(element))
 }

@@ -18,6 +18,7 @@ import type { MetadataEvent, ReplicaChange } from './metadata-event.ts'
 import type { MetadataState, TopicImage } from './metadata-image.ts'
 import {
   isSameList,
+  isSameSet,
   keptReplicas,
   type PartitionImage,
   type PartitionReport,
@@ -69,7 +70,7 @@ export function planReports(
       known.leader === brokerId &&
       known.leaderEpoch === report.leaderEpoch &&
       known.minor === report.minor &&
-      isSameList(known.voters, report.voters) &&
+      isSameSet(known.voters, report.voters) &&
       isSameList(known.learners, learners) &&
       isSameList(known.isr, report.isr)
     if (!isKnown) changes.set(topicId, { index, ...report, learners })
@@ -138,7 +139,7 @@ class ChangesByTopic<Change extends { readonly index: number }> {
 
 /** The event that gives a partition other replicas, or why it does not get them; null: it has these. */
 export function planReplicas(
-  { topicId, partition: index, replicas }: CommandOf<'change-replicas'>,
+  { topicId, partition: index, replicas, isCalledOff }: CommandOf<'change-replicas'>,
   state: MetadataState,
 ): MetadataEvent | Refused | null {
   const topic = state.topicsById.get(topicId)
@@ -157,7 +158,7 @@ export function planReplicas(
   return {
     kind: 'replicas-changed',
     generation,
-    isFactorChosen: replicas.length !== partition.replicas.length,
+    isFactorChosen: isCalledOff !== true && replicas.length !== partition.replicas.length,
     topics: [{ id: topicId, partitions: [{ index, replicaIds }] }],
   }
 }

@@ -81,7 +81,7 @@ export function directoryMetrics(directory: DataDirectory, disk: DiskMeter, open
       single('gauge', 'millrace_disk_free_bytes', 'Room for the data directory.', () => freeBytes),
       single('gauge', 'millrace_disk_size_bytes', 'Size of the file system below it.', () => totalBytes),
       single('gauge', 'millrace_disk_full', '1 while writes are refused for lack of room.', () =>
-        directory.health.isFull ? 1 : 0,
+        directory.health.refusesRecords ? 1 : 0,
       ),
       single(
         'gauge',

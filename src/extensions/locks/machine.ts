@@ -49,6 +49,10 @@ export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockRe
   readonly #watching = new Map<string, Set<number>>()
   readonly #counts = { grants: 0, expired: 0 }
 
+  constructor(leastToken = 0) {
+    this.#held.apply({ kind: 'counted', token: leastToken })
+  }
+
   decide(command: LockCommand, ticket: number, now: SystemNow): Decision {
     switch (command.kind) {
       case 'acquire':

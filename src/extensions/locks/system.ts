@@ -13,7 +13,7 @@ export const locks = defineSystem<LockCommand, LockEvent, LockReply, LockQuery>(
   name: 'locks',
   partitionCount: MACHINE_COUNT,
   codec: packedEvents(),
-  begin: () => new LockMachine(),
+  begin: (_agenda, leastToken) => new LockMachine(leastToken),
   withdrawalOf: (command) =>
     command.kind === 'acquire'
       ? { kind: 'leave', name: command.ask.name, id: command.ask.id, attempt: command.ask.attempt ?? 0 }

@@ -359,7 +359,7 @@ it('schedules are the same wherever their log begins anew', () => {
 })
 
 it('there are so many schedules, and no more', () => {
-  const machine = new SchedulerMachine({ add: () => {} }, 3)
+  const machine = new SchedulerMachine({ add: () => {} }, 0, 3)
   const now = systemNow(NOON, { topicId: 'the topic of runs' as Uuid, partition: 0 })
   const definition = { pattern: '@manually', target: { topic: 'runs' } }
   const put = (...ids: readonly string[]) => {

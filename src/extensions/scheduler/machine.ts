@@ -72,11 +72,11 @@ export class SchedulerMachine
   /** The time from which on schedules go on, since the clock was set back; null: it was not. */
   #setBackMs: number | null = null
 
-  constructor(agenda: Agenda, schedulesMax = SCHEDULES_MAX) {
+  constructor(agenda: Agenda, leastToken = 0, schedulesMax = SCHEDULES_MAX) {
     this.#moments = new Moments(agenda)
     this.#schedulesMax = schedulesMax
     this.#held = new HeldSchedules(this.#moments, MEMORY_BYTES_MAX)
-    this.#runs = new RunBook(this.#moments)
+    this.#runs = new RunBook(this.#moments, leastToken)
     this.#desk = new WorkDesk(this.#held, this.#runs, this.#moments)
     this.#history = new RunHistory(this.#runs, this.#textOf)
   }

@@ -105,10 +105,11 @@ export class RunBook {
   readonly #available = new Map<string, OrderedNames>()
   /** The moments that runs wait for, by their ids. */
   readonly #waiting = new Map<string, number>()
-  #lastToken = 0
+  #lastToken: number
   #activeCount = 0
 
-  constructor(moments: Moments) {
+  constructor(moments: Moments, leastToken: number) {
+    this.#lastToken = leastToken
     this.#moments = moments
   }
 

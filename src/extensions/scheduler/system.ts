@@ -17,7 +17,7 @@ export const scheduler = defineSystem<SchedulerCommand, SchedulerEvent, Schedule
   historyTopic: RUNS_TOPIC,
   callsTopic: WEBHOOK_CALLS_TOPIC,
   codec: packedEvents(),
-  begin: (agenda) => new SchedulerMachine(agenda),
+  begin: (agenda, leastToken) => new SchedulerMachine(agenda, leastToken),
   withdrawalOf(command) {
     if (command.kind !== 'work' || command.work.kind !== 'take') return null
     const { worker, id } = command.work.ask

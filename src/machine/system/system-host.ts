@@ -4,6 +4,7 @@ import { ProblemError } from '../../base/http-problem.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import type { IdempotencyKey } from '../../base/idempotency-key.ts'
 import type { Logger } from '../../base/logger.ts'
+import { leastNumberIn } from '../../base/skipped-terms.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { isRefused, type OverloadCounts, type Refused } from '../answers.ts'
 import { MachineHost } from '../host.ts'
@@ -120,7 +121,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
         const command = options.withdrawalOf?.(asked.command) ?? null
         return command === null ? null : { kind: 'command', command }
       },
-      begin: (_epoch, runtime, partition) => this.#begin(partition, runtime),
+      begin: (epoch, runtime, partition) => this.#begin(partition, epoch, runtime),
     })
   }
 
@@ -132,6 +133,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
 
   #begin(
     partition: number,
+    epoch: number,
     runtime: InstanceRuntime<ShellCommand<Command>, Reply | ShellReply>,
   ): MachineInstance<Shell<Command, Event, Reply, Query>, OutgoingEffects> {
     const { agendas, batchBytesMax, begin, environment, isDeleted, logger, routeOf, targets } = this.#options
@@ -142,7 +144,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
       onDue: (ids) => moments.tell(ids),
       onLost: () => runtime.restart(),
     })
-    const machine = begin(agenda)
+    const machine = begin(agenda, leastNumberIn(epoch))
     let worker: SystemWorker | undefined
     const shell: Shell<Command, Event, Reply, Query> = new MachineShell(
       machine,

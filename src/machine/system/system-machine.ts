@@ -155,7 +155,8 @@ export interface SystemMachine<Command, Event, Reply, Query = never> {
   undeliverable?(effect: Effect, now: SystemNow): SystemDecision<Command, Event, Reply>
 }
 
-/** Makes the machine of one partition, without state. */
+/** Makes the machine of one partition, without state. Fencing tokens that it gives are to be above `leastToken` too, since its log may have been restored. */
 export type BeginSystem<Command, Event, Reply, Query = never> = (
   agenda: Agenda,
+  leastToken?: number,
 ) => SystemMachine<Command, Event, Reply, Query>

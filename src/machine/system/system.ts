@@ -74,7 +74,10 @@ type SystemDefinition<Command, Event, Reply, Query, Machine> = SystemDescription
   (
     | {
         readonly sources?: never
-        readonly begin: (agenda: Agenda) => AskedMachine<Command, Event, Reply, Query> & Machine
+        readonly begin: (
+          agenda: Agenda,
+          leastToken?: number,
+        ) => AskedMachine<Command, Event, Reply, Query> & Machine
         /**
          * Begins the work on the outside that the state of a machine asks for: once that serves, on the broker that leads it. The worker reads
          * the state and the topics that it needs, and changes the state by commands alone.
@@ -83,11 +86,14 @@ type SystemDefinition<Command, Event, Reply, Query, Machine> = SystemDescription
       }
     | {
         readonly sources: RecordSources
-        readonly begin: (agenda: Agenda) => ReadingMachine<Command, Event, Reply, Query>
+        readonly begin: (agenda: Agenda, leastToken?: number) => ReadingMachine<Command, Event, Reply, Query>
       }
     | {
         readonly sources: DigestedSources
-        readonly begin: (agenda: Agenda) => DigestingMachine<Command, Event, Reply, Query>
+        readonly begin: (
+          agenda: Agenda,
+          leastToken?: number,
+        ) => DigestingMachine<Command, Event, Reply, Query>
       }
   )
 

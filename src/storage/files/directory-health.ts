@@ -33,6 +33,11 @@ export class DirectoryHealth {
     return false
   }
 
+  /** Whether producers are refused for lack of room, of the last or of nearly the last. */
+  get refusesRecords(): boolean {
+    return this.isShort || this.isFull
+  }
+
   /** The delay before the files of something deleted go: none while there is little room. */
   deleteDelayMs(usualMs: number): number {
     return this.room === 'ample' ? usualMs : 0

@@ -11,7 +11,7 @@ const SHORT_AFTER_MS = 3000
 const ENDS_ABOVE = 1.1
 const GIB = 1024 ** 3
 /** A share of a large disk is more than anybody needs: then these count. */
-const LOW_BYTES_MAX = 20 * GIB
+export const LOW_BYTES_MAX = 20 * GIB
 const SCARCE_BYTES_MAX = 10 * GIB
 const RESERVE_BYTES_MAX = 64 * 1024 * 1024
 /** Of the file system. */

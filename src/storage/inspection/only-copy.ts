@@ -1,5 +1,6 @@
 import { systemEnvironment } from '../../base/environment.ts'
-import type { ReplicaId } from '../../base/replica-id.ts'
+import { nodeOfReplica, type ReplicaId } from '../../base/replica-id.ts'
+import { TERMS_SKIPPED } from '../../base/skipped-terms.ts'
 import { DirectoryHealth } from '../files/directory-health.ts'
 import { partitionName } from '../files/file-names.ts'
 import type { FileSystem } from '../files/file-system.ts'
@@ -8,9 +9,6 @@ import { Journal } from '../journal/journal.ts'
 import { loadJournal } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { inspectionTarget } from './inspection-target.ts'
-
-/** Terms that are left out: no other replica has come so far, so that whoever comes back does not outrank this one. */
-const TERMS_SKIPPED = 1000
 
 /** A log here that other replicas were to have too, which are gone for good. */
 interface OnlyCopy {
@@ -25,6 +23,20 @@ interface OnlyCopy {
 export function othersOf({ marks, replicaId }: JournalGroup): ReplicaId[] {
   const { voters, oldVoters } = marks.last()
   return [...new Set([...voters, ...(oldVoters ?? [])])].filter((voter) => voter !== replicaId)
+}
+
+/** Whether a copy has a vote. One that has none is being filled, and may lack any part of its log. */
+export function isVoter({ marks, replicaId }: JournalGroup): boolean {
+  const { voters, oldVoters } = marks.last()
+  return voters.includes(replicaId) || oldVoters?.includes(replicaId) === true
+}
+
+/** Whether a log can't have a leader without these brokers. */
+export function lacksMajority({ marks }: JournalGroup, lost: readonly number[]): boolean {
+  const { voters, oldVoters } = marks.last()
+  const isTooFew = (all: readonly ReplicaId[]): boolean =>
+    2 * all.filter((id) => lost.includes(nodeOfReplica(id))).length >= all.length
+  return isTooFew(voters) || (oldVoters !== null && isTooFew(oldVoters))
 }
 
 /** Whether other brokers have copies of partitions under a path, as far as the journal there can be read. */

@@ -109,7 +109,7 @@ function reassignment(
   if (replicas === null)
     return reassignmentOf(partition) === null
       ? [ERROR_CODES.NO_REASSIGNMENT_IN_PROGRESS, null]
-      : changeTo(partition.voters.map(nodeOfReplica))
+      : { ...changeTo(partition.voters.map(nodeOfReplica)), isCalledOff: true }
   const wrong = (message: string): Refusal => [ERROR_CODES.INVALID_REPLICA_ASSIGNMENT, message]
   if (replicas.length === 0) return wrong('A partition needs at least one replica')
   const unknown = replicas.find((broker) => !image.brokers.has(broker))
