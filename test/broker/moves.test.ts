@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { logRepair } from '../../bin/commands/log.ts'
 import { nodeOfReplica } from '../../src/base/replica-id.ts'
 import { MetadataNode } from '../../src/broker/metadata/metadata-node.ts'
+import { defaultMetadataRequest } from '../../src/protocol/generated/metadata.ts'
 import { Leadership } from '../../src/raft/leadership.ts'
 import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import { FakeIo } from '../support/fake-io.ts'
@@ -220,3 +221,15 @@ test('a replica whose move is called off while it is being made does not stay', 
   await cluster.pass(1500)
   expect(await fileSystem.stat('/data/t-0')).toBeNull()
 }, 30_000)
+
+test('a partition that comes back to a broker soon after it has left it is not said to be without a leader', async () => {
+  for (const replicas of [[1], [2], [1]]) {
+    await move(replicas)
+    await moved()
+  }
+  await cluster.pass(20_000)
+  const request = { ...defaultMetadataRequest(), topics: null }
+  const client = await second.broker.connect()
+  const { topics } = await cluster.done(client.call('Metadata', 9, request))
+  expect(topics.find(({ name }) => name === 't')!.partitions).toMatchObject([{ leaderId: 1, isrNodes: [1] }])
+})

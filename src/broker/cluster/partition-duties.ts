@@ -13,6 +13,7 @@ const CHECK_MS = 500
 const ORPHANED_MS = 3000
 
 interface Reported {
+  readonly leaderEpoch: number
   readonly mark: Mark
   readonly inSync: readonly ReplicaId[]
   readonly followers: readonly ReplicaId[]
@@ -30,8 +31,8 @@ export class PartitionDuties {
   readonly #reported = new Map<Partition, Reported>()
   /** Led partitions whose voters are not the wanted ones. */
   readonly #moving = new Set<Partition>()
-  /** Partitions that were led here, by when that ended, as long as the metadata name no other leader. */
-  readonly #given = new Map<Partition, number>()
+  /** Partitions that were led here, with when that ended and in which epoch, as long as the metadata name no other leader. */
+  readonly #given = new Map<Partition, { readonly sinceMs: number; readonly leaderEpoch: number }>()
   readonly #unsubscribe: (() => void)[]
   #timer: Timer | null = null
 
@@ -80,6 +81,7 @@ export class PartitionDuties {
 
   #report(partition: Partition): void {
     this.#reported.set(partition, {
+      leaderEpoch: partition.replica.leaderEpoch,
       mark: partition.replica.consensus.committedMark,
       inSync: partition.replica.inSync,
       followers: partition.replica.consensus.followers,
@@ -89,16 +91,19 @@ export class PartitionDuties {
 
   #lost(partition: Partition): void {
     this.#moving.delete(partition)
-    if (this.#reported.delete(partition)) this.#given.set(partition, this.#environment.monotonicMs())
+    const leaderEpoch = this.#reported.get(partition)?.leaderEpoch
+    this.#reported.delete(partition)
+    if (leaderEpoch !== undefined)
+      this.#given.set(partition, { sinceMs: this.#environment.monotonicMs(), leaderEpoch })
   }
 
   /** Where most replicas are lost nobody follows a leader that has given up: the metadata would name it, and clients come here, for ever. */
   #tellOrphans(): void {
     const nowMs = this.#environment.monotonicMs()
-    for (const [partition, sinceMs] of this.#given) {
+    for (const [partition, { sinceMs, leaderEpoch }] of this.#given) {
       if (nowMs - sinceMs < ORPHANED_MS) continue
       this.#given.delete(partition)
-      this.#reports.add(partition, true)
+      this.#reports.add(partition, leaderEpoch)
     }
   }
 

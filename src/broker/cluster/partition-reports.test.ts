@@ -63,7 +63,7 @@ it('a partition that was led here is told to be without a leader only while the 
   } as unknown as MetadataNode
   const reports = new PartitionReports(metadata, environment)
   const report = async (isOrphan: boolean): Promise<number> => {
-    reports.add(partition, isOrphan)
+    reports.add(partition, isOrphan ? 3 : null)
     environment.advance(GATHER_MS)
     await promisesSettled()
     return submitted.length
@@ -73,6 +73,8 @@ it('a partition that was led here is told to be without a leader only while the 
   expect(submitted[0]).toMatchObject({ leaderEpoch: 3, minor: 1, voters: ['1', '2'], isr: [] })
   known.leader = 3
   expect(await report(true)).toBe(1)
-  Object.assign(known, { leader: 2, minor: -1 })
+  Object.assign(known, { leader: 2, leaderEpoch: 4 })
+  expect(await report(true)).toBe(1)
+  Object.assign(known, { leaderEpoch: 3, minor: -1 })
   expect(await report(true)).toBe(1)
 })

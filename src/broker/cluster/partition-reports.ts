@@ -16,8 +16,8 @@ const REPORTED_AT_ONCE = 1000
 export class PartitionReports {
   readonly #metadata: MetadataNode
   readonly #environment: Environment
-  /** Partitions to report, and whether they are to be told to be without a leader, if they are not led here again. */
-  readonly #due = new Map<Partition, { readonly isOrphan: boolean }>()
+  /** Partitions to report, and of orphans the epoch in which they were led here. */
+  readonly #due = new Map<Partition, { readonly orphanedEpoch: number | null }>()
   #isWaiting = false
   #retryMs = RETRY_MS_MIN
   #isClosed = false
@@ -31,9 +31,9 @@ export class PartitionReports {
     this.#isClosed = true
   }
 
-  /** Something about a partition that is led here has changed; or, of an orphan, it was led here and nobody has taken over. */
-  add(partition: Partition, isOrphan = false): void {
-    this.#due.set(partition, { isOrphan })
+  /** Something about a partition that is led here has changed; or, of an orphan, it was led here in `orphanedEpoch` and nobody has taken over. */
+  add(partition: Partition, orphanedEpoch: number | null = null): void {
+    this.#due.set(partition, { orphanedEpoch })
     this.#reportIn(GATHER_MS)
   }
 
@@ -53,9 +53,9 @@ export class PartitionReports {
     const some = [...this.#due].slice(0, REPORTED_AT_ONCE)
     for (const [partition] of some) this.#due.delete(partition)
     const { brokerEpoch, image } = this.#metadata
-    const partitions = some.flatMap(([partition, { isOrphan }]) => {
+    const partitions = some.flatMap(([partition, { orphanedEpoch }]) => {
       if (partition.replica.isLed) return [reportOf(partition)]
-      return isOrphan ? orphanOf(partition, image) : []
+      return orphanedEpoch === null ? [] : orphanOf(partition, orphanedEpoch, image)
     })
     if (partitions.length === 0 || this.#isClosed) return true
     const outcome = await this.#metadata.submit({
@@ -72,12 +72,17 @@ export class PartitionReports {
 }
 
 /**
- * The report that a partition is led no more: as the last one, with nobody in sync. None where another broker has led it since, or where no
+ * The report that a partition is led no more: as the last one, with nobody in sync. None where another replica has led it since, be it at this broker, or where no
  * report has ever come.
  */
-function orphanOf({ topicId, index }: Partition, { nodeId, topicsById }: MetadataImage): ReportedPartition[] {
+function orphanOf(
+  { topicId, index }: Partition,
+  epoch: number,
+  { nodeId, topicsById }: MetadataImage,
+): ReportedPartition[] {
   const known = topicsById.get(topicId)?.partitions[index]
-  if (known === undefined || known.leader !== nodeId || known.minor < 0) return []
+  if (known === undefined || known.leader !== nodeId || known.leaderEpoch > epoch || known.minor < 0)
+    return []
   const { leaderEpoch, minor, voters } = known
   return [{ topicId, partition: index, leaderEpoch, minor, voters, isr: [] }]
 }
