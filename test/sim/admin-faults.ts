@@ -5,6 +5,8 @@ import type { World } from './world.ts'
 
 const TIMEOUT_MS = 10_000
 const TOPIC_PAUSE_MS = 8_000
+/** About the time that a move of a small partition takes. */
+const MOVE_MS = 1_200
 
 /** Gives a partition other replicas, at least `countMin` where there are as many brokers, or all of them in another order. */
 export function reassign(
@@ -13,10 +15,9 @@ export function reassign(
   target = world.someTarget(),
   countMin = 2,
 ): void {
-  const hosts = world.someHosts(world.hosts.length)
-  const count = Math.min(hosts.length, countMin + Math.floor(world.random() * (hosts.length + 1 - countMin)))
-  const replicas = hosts.slice(0, count).map((host) => world.hosts.indexOf(host) + 1)
-  askForReplicas(world, admin, target, replicas)
+  const ids = someIds(world, world.hosts.length)
+  const count = Math.min(ids.length, countMin + Math.floor(world.random() * (ids.length + 1 - countMin)))
+  askForReplicas(world, admin, target, ids.slice(0, count))
 }
 
 /** Asks for a partition to be on these brokers; null: to stay where it is known to be. */
@@ -38,6 +39,22 @@ export function askForReplicas(
     }),
     world,
   )
+}
+
+/** Moves a partition away from the broker that leads it, and soon after back there, into a new replica that is to lead. */
+export function moveThereAndBack(world: World, admin: ClusterClient): void {
+  const target = world.someTarget()
+  const [home, ...others] = someIds(world, 3)
+  if (others.length < 2) return
+  for (const [step, replicas] of [[home!, others[0]!], others, [home!, others[0]!]].entries()) {
+    const atMs = step * MOVE_MS * (1 + world.random() / 4)
+    admin.process.setTimer(atMs, () => askForReplicas(world, admin, target, replicas))
+    admin.process.setTimer(atMs + MOVE_MS, () => electPreferred(world, admin, target))
+  }
+}
+
+function someIds(world: World, count: number): number[] {
+  return world.someHosts(count).map((host) => world.hosts.indexOf(host) + 1)
 }
 
 /** Lets another replica lead at once, as an operator does: it becomes the first one, and is elected. */

@@ -1,4 +1,4 @@
-import { deleteRecords, electPreferred, handOver, reassign } from './admin-faults.ts'
+import { deleteRecords, electPreferred, handOver, moveThereAndBack, reassign } from './admin-faults.ts'
 import { ambushLeaders, ambushReassignment, callOffMove, handOverInVain, pathsOf } from './ambushes.ts'
 import type { BrokerHost } from './broker-host.ts'
 import type { ClusterClient } from './cluster-client.ts'
@@ -49,6 +49,7 @@ const FAULTS: readonly Fault[] = [
   { name: 'ambush of leaders', weight: 5, begin: ambushLeaders },
   { name: 'ambush of a reassignment', weight: 4, begin: ambushReassignment },
   { name: 'a move that is called off', weight: 3, begin: callOffMove },
+  { name: 'there and back', weight: 2, begin: (world) => asked(world, moveThereAndBack) },
   { name: 'handing over in vain', weight: 2, begin: handOverInVain },
   { name: 'a disk that is lost or rots', weight: 5, begin: spoilDisk },
   { name: 'deletion of records', weight: 3, begin: (world) => asked(world, deleteRecords) },

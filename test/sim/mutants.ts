@@ -90,6 +90,13 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     ),
     only: 'called off',
   },
+  {
+    ...mutant(
+      'a replica that has gone tells of a later one that nobody leads',
+      edit('src/broker/cluster/partition-reports.js', 'known.leaderEpoch > epoch', 'false'),
+    ),
+    only: 'there and back',
+  },
   mutant(
     'a webhook is told to be behind what is under way to it',
     edit('src/extensions/webhooks/delivery/track.js', 'next = offset;', ''),

@@ -1,4 +1,7 @@
+import { ZERO_UUID } from '../../src/base/uuid.ts'
+import { defaultMetadataRequest } from '../../src/protocol/generated/metadata.ts'
 import { makeAndDeleteTopics } from './admin-faults.ts'
+import { type ClusterClient, isUnanswered } from './cluster-client.ts'
 import { COMMITTED, consume, readWhole, UNCOMMITTED, watchEnd } from './consumers.ts'
 import { CounterClients } from './counters.ts'
 import { CutWatch } from './cuts.ts'
@@ -197,4 +200,26 @@ async function check(world: World, transactions: TransactionHistory): Promise<vo
     committed.push(stable.records)
   }
   transactions.finished(committed, world.targets)
+  await world.within(PROGRESS_MS_MAX, 'every broker naming all leaders', allNameLeaders(world, client))
+}
+
+/** Clients that ask around find a leader that knows only itself of it; those that keep to one broker would not. */
+async function allNameLeaders({ hosts, targets }: World, client: ClusterClient): Promise<void> {
+  const topics = [...new Set(targets.map(({ topic }) => topic))].map((name) => ({ name, topicId: ZERO_UUID }))
+  const names = async (host: string): Promise<boolean> => {
+    try {
+      const told = await client.call(host, 'Metadata', 8, {
+        ...defaultMetadataRequest(),
+        allowAutoTopicCreation: false,
+        topics,
+      })
+      return told.topics.every(
+        ({ partitions }) => partitions.length > 0 && partitions.every(({ leaderId }) => leaderId >= 0),
+      )
+    } catch (error) {
+      if (isUnanswered(error)) return false
+      throw error
+    }
+  }
+  for (const { name } of hosts) while (!(await names(name))) await client.process.sleep(READ_AGAIN_MS)
 }
