@@ -59,8 +59,15 @@ export class LimitClients {
       } while (last.answeredMs === null)
       asked.push(last)
     }
-    const leadsMs = this.#world.leadsMs.get(await this.#partition()) ?? []
-    const forgottenMs = [...this.#world.troublesMs, ...leadsMs.flatMap((ms) => [ms, ms + STALE_MS_MAX])]
+    const partition = await this.#partition()
+    const leadsMs = this.#world.leadsMs.get(partition) ?? []
+    // A leader whose followers are gone answers until it notices, and the next one may come much later.
+    const deposedMs = this.#world.deposedMs.get(partition) ?? []
+    const forgottenMs = [
+      ...this.#world.troublesMs,
+      ...deposedMs,
+      ...leadsMs.flatMap((ms) => [ms, ms + STALE_MS_MAX]),
+    ]
     const [violation] = checkLimits(clients, forgottenMs, this.#world.hasClockJumped)
     if (violation !== undefined) throw new Violation(`limits: ${violation.rule}: ${violation.detail}`)
   }

@@ -1,7 +1,7 @@
 import type { BrokerHost } from './broker-host.ts'
 
-/** The moments of a leader at which a fault is worst. */
-export type Moment = 'is elected' | 'leads' | 'changes voters'
+/** The moments of a leader at which a fault is worst, and its last one. */
+export type Moment = 'is elected' | 'leads' | 'changes voters' | 'is deposed'
 
 /** A fault that waits for its moment. */
 export interface Ambush {

@@ -225,6 +225,7 @@ export class RaftWatch {
   #deposed(replica: Consensus, before: Before): void {
     const { states } = this
     const { term, commit } = replica
+    this.#came('is deposed', nodeOfReplica(replica.self), this.#nameOf(replica))
     if (before.role === 'elected') states.add('a leader is deposed before it has committed anything')
     else if (before.role === 'leader')
       states.add(

@@ -85,6 +85,8 @@ export class World {
   hasClockJumped = false
   /** The moments at which a partition came to be led, by its name. */
   readonly leadsMs = new Map<string, number[]>()
+  /** The moments at which that ended. */
+  readonly deposedMs = new Map<string, number[]>()
 
   constructor({ seed, brokers, late = 0, hosts = null, print }: WorldOptions) {
     this.#startCount = brokers
@@ -118,8 +120,8 @@ export class World {
 
   /** The replica of `partition` on the broker `nodeId` has come to a moment for which somebody may wait. */
   came(moment: Moment, nodeId: number, partition: string): void {
-    if (moment === 'leads')
-      this.leadsMs.set(partition, [...(this.leadsMs.get(partition) ?? []), this.clock.nowMs])
+    const noted = moment === 'leads' ? this.leadsMs : moment === 'is deposed' ? this.deposedMs : null
+    noted?.set(partition, [...(noted.get(partition) ?? []), this.clock.nowMs])
     const { ambush } = this
     const host = this.hosts.find((one) => one.nodeId === nodeId)
     if (ambush?.moment === moment && host !== undefined) ambush.strike(host, partition)
