@@ -44,6 +44,8 @@ interface Pending {
   readonly values: readonly string[]
   readonly records: Buffer
   isAcknowledged: boolean
+  /** Where it was acknowledged. */
+  baseOffset?: number
 }
 
 /**
@@ -57,10 +59,10 @@ export async function produceIdempotently(
 ): Promise<void> {
   const producerId = await initialised(client)
   let sequence = 0
+  let lastOffset = -1
   while (!isOver()) {
     await client.process.sleep(pauseMs * 2 * client.process.random())
     let pending: Pending[] = []
-    // Who knows nothing of a producer takes any first batch, as Kafka does, so that nothing may overtake the very first.
     const batches = sequence === 0 ? 1 : 1 + Math.floor(client.process.random() ** 3 * IN_FLIGHT_MAX)
     for (let left = batches; left > 0; left--) {
       const count = 1 + Math.floor(client.process.random() * RECORDS_MAX)
@@ -70,9 +72,13 @@ export async function produceIdempotently(
       sequence += count
     }
     for (;;) {
+      // Who knows nothing of a producer takes any first batch, as Kafka does, so that nothing may overtake that one. A new replica knows
+      // nothing of one whose records are all deleted.
+      const sending = lastOffset < target.history.startOffset ? pending.slice(0, 1) : pending
       await Promise.all(
-        pending.map((batch, index) => produced(client, target, batch, pending.slice(0, index))),
+        sending.map((batch, index) => produced(client, target, batch, pending.slice(0, index))),
       )
+      lastOffset = Math.max(lastOffset, ...sending.map(({ baseOffset = -1 }) => baseOffset))
       pending = pending.filter(({ isAcknowledged }) => !isAcknowledged)
       if (pending.length === 0) break
       if (isOver()) return
@@ -91,6 +97,7 @@ async function produced(
   const answer = await sent(client, topic, partition, batch.records, -1)
   if (answer?.errorCode === 0) {
     batch.isAcknowledged = true
+    batch.baseOffset = answer.baseOffset
     for (const [index, value] of batch.values.entries())
       history.acknowledged(answer.baseOffset + index, value)
     return
