@@ -5,6 +5,7 @@ import type { Backup } from '../../src/backup/repository/manifest.ts'
 import type { Repository } from '../../src/backup/repository/repository.ts'
 import { type KeepPolicy, unwanted } from '../../src/backup/retention.ts'
 import type { StoreLock } from '../../src/backup/store/object-store.ts'
+import { StoreError } from '../../src/backup/store/object-store.ts'
 import { ClientError } from '../../src/client/client-error.ts'
 import { hasKeepOptions, type KeepOptions, keepPolicyOf, withKeepOptions } from '../backup-keep.ts'
 import {
@@ -139,8 +140,14 @@ class Schedule {
   }
 
   async #prune(): Promise<void> {
-    const gone = unwanted(await this.#repository.heads(), this.#policy, this.#io.environment.wallMs())
-    await this.#repository.delete(gone, () => this.#lock!.isHeld)
+    try {
+      const gone = unwanted(await this.#repository.heads(), this.#policy, this.#io.environment.wallMs())
+      await this.#repository.delete(gone, () => this.#lock!.isHeld)
+    } catch (error) {
+      // The backup that was just taken is good, and the next one is due as usual.
+      if (!(error instanceof StoreError) || error.fault !== 'damaged') throw error
+      this.#io.note(`nothing is pruned: ${error.message}`)
+    }
     this.#prunedMs = this.#io.environment.monotonicMs()
   }
 

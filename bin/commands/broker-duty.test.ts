@@ -143,8 +143,9 @@ it('a duty of a broker that is not there can’t be ended', async () => {
     })
 })
 
-it('maintenance does not take the place of a drain', async () => {
+it('maintenance neither takes the place of a drain, nor ends it', async () => {
   await say('broker drain 1')
-  expect((await say('broker maintenance 1')).notes.join()).toContain('broker 1 is draining')
+  for (const words of ['broker maintenance 1', 'broker maintenance 1 --off'])
+    expect((await say(words)).notes.join()).toContain('broker 1 is draining')
   await say('broker drain 1 --cancel')
 })

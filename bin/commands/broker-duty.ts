@@ -72,18 +72,18 @@ async function relievable(session: Session, id: number): Promise<BrokerDescripti
 /** `broker maintenance`: others lead, while the broker follows as before; `off` ends that. */
 async function brokerMaintenance(session: Session, id: number, options: DutyOptions): Promise<number> {
   const waitMs = waitMsOf(options.wait)
-  if (options.off === true) {
-    const exitCode = await endDuty(session, id, 'leads and gets replicas as others do again')
-    await leadAgain(session, id)
-    return exitCode
-  }
-  await relievable(session, id)
   const before = (await brokerDuties(session.cluster)).get(id)
   if (before === 'draining' || before === 'leaving')
     throw new CliError(
       `broker ${id} is ${before}, and gives its leaderships away already: 'millrace broker drain ${id} --cancel' ends that`,
       EXIT_FAILED,
     )
+  if (options.off === true) {
+    const exitCode = await endDuty(session, id, 'leads and gets replicas as others do again')
+    await leadAgain(session, id)
+    return exitCode
+  }
+  await relievable(session, id)
   await giveDuty(session.cluster, id, 'maintenance')
   const alone = (await replicasOn(session, id)).filter(({ replicas }) => replicas.length === 1)
   if (alone.length > 0 && !session.json)

@@ -407,9 +407,12 @@ describe('files at the place', () => {
 
   it('that are somebody else’s are neither read nor deleted', async () => {
     const { fileSystem, backups, source } = await twoBackups()
-    for (const key of ['backups/notes', 'mine/report.tmp']) await backups.store.put(key, Buffer.from('x'))
+    for (const key of ['backups/notes', 'packs/notes', 'mine/report.tmp'])
+      await backups.store.put(key, Buffer.from('x'))
     await backups.take(source)
     expect(await verify(backups.repository, false)).toMatchObject({ backupCount: 3, faults: [] })
+    await backups.repository.delete([], () => true)
+    expect(await fileSystem.list('/b/packs')).toContain('notes')
     expect(await fileSystem.list('/b/mine')).toEqual(['report.tmp'])
   })
 

@@ -20,6 +20,11 @@ export interface Extent extends PartitionRef {
   readonly digest: string
 }
 
+/** Whether a key is that of a pack, and not of a file that somebody else has put there. */
+export function isPackKey(key: string): boolean {
+  return new RegExp(`^${PACKS}[0-9a-f]{${2 * NAME_BYTES}}$`).test(key)
+}
+
 /** A pack as a backup names it. */
 export interface PackRef {
   readonly name: string

@@ -10,7 +10,7 @@ import {
   HEAD_BYTES_MAX,
   isBackupKey,
 } from './manifest.ts'
-import { PACKS, type PackRef } from './pack.ts'
+import { isPackKey, PACKS, type PackRef } from './pack.ts'
 
 /** Objects that are asked for at a time. */
 const ASKED_MAX = 16
@@ -141,7 +141,7 @@ export class Repository {
     const kept = (await this.heads()).filter(({ sequence }) => !gone.has(sequence))
     const needed = new Set<string>()
     for (const { packs } of await this.read(kept)) for (const { name } of packs) needed.add(`${PACKS}${name}`)
-    const unneeded = (await this.store.list(PACKS)).filter(({ key }) => !needed.has(key))
+    const unneeded = (await this.store.list(PACKS)).filter(({ key }) => isPackKey(key) && !needed.has(key))
     await inFew(heads, async ({ sequence }) => {
       assertAllowed()
       await this.store.delete(backupKey(sequence))

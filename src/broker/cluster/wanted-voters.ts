@@ -1,5 +1,6 @@
 import type { ReplicaId } from '../../base/replica-id.ts'
 import { allVoters, isQuorum } from '../../raft/quorum.ts'
+import { isSameSet } from '../metadata/partition-image.ts'
 import type { Consensus } from '../partition/consensus.ts'
 
 /** The rules for replicas that do not vote yet. */
@@ -53,8 +54,4 @@ export class WantedVoters {
       isQuorum({ current: wanted, old: null }, hasCaughtUp)
     )
   }
-}
-
-function isSameSet(one: readonly ReplicaId[], other: readonly ReplicaId[]): boolean {
-  return one.length === other.length && one.every((id) => other.includes(id))
 }
