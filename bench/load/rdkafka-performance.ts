@@ -1,7 +1,7 @@
 import { readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { run } from '../../test/support/child.ts'
+import { outcomeOf, run } from '../../test/support/child.ts'
 import { uniqueName } from '../../test/support/names.ts'
 import type { Load, LoadGenerator } from './load-generator.ts'
 
@@ -9,19 +9,26 @@ const LOAD_MS = 600_000
 
 /** The load generator of librdkafka: one process, its defaults but for what is said here. */
 export function rdkafkaPerformance(program: string): LoadGenerator {
-  const start = async (mode: readonly string[], load: Load, settings: readonly string[]): Promise<string> => {
+  const start = async (
+    mode: readonly string[],
+    load: Load,
+    settings: readonly string[],
+    runner = run,
+  ): Promise<string> => {
     const { bootstrap, topic, recordCount } = load
     const all = ['broker.address.family=v4', ...encryptionOf(load), ...settings]
     const options = all.flatMap((setting) => ['-X', setting])
     const args = [...mode, '-b', bootstrap, '-t', topic, '-c', String(recordCount), ...options]
-    const { stdout, stderr } = await run(program, args, { timeoutMs: LOAD_MS })
+    const { stdout, stderr } = await runner(program, args, { timeoutMs: LOAD_MS })
     return stdout + stderr
   }
   return {
     name: 'rdkafka_performance',
     async produce(load) {
       const settings = ['linger.ms=5']
-      const said = await start(['-P', '-q', '-a', '-1', '-s', String(load.recordBytes)], load, settings)
+      const mode = ['-P', '-q', '-a', '-1', '-s', String(load.recordBytes)]
+      // Its exit code is 1 also where an event of its own is in its queue at the end: what it has delivered counts.
+      const said = await start(mode, load, settings, outcomeOf)
       const match = /(\d+) delivered \(offset -?\d+, (\d+) failed\) in (\d+)ms/.exec(said)
       if (match === null || Number(match[1]) !== load.recordCount)
         throw new Error(`not all delivered: ${said}`)
