@@ -142,7 +142,7 @@ export class RaftGroup {
     if (candidacy.isWonIn(this.#electors)) this.#campaign()
     else {
       this.#become({ name: 'pre-candidate', candidacy, heldBack: 0 })
-      this.#askForVotes(this.term + 1, true)
+      this.#askForVotes(candidacy)
     }
     return true
   }
@@ -166,7 +166,7 @@ export class RaftGroup {
     const role = this.#role
     if (role.name === 'candidate') {
       role.candidacy.answered(this.self, true, endPosition(this.#log))
-      this.#askForVotes(this.term, false)
+      this.#askForVotes(role.candidacy)
       this.#countVotes()
     } else if (role.name === 'follower') {
       const { votedFor } = hardState
@@ -335,10 +335,12 @@ export class RaftGroup {
     this.#persist({ term: this.term + 1, votedFor: this.self })
   }
 
-  #askForVotes(term: number, isPreVote: boolean): void {
-    const position = endPosition(this.#log)
-    const asked = { isPreVote, ...claimsOf(this.#log, this.#commit, this.self), position }
-    for (const to of allVoters(this.voters))
+  #askForVotes(candidacy: Candidacy, voters = allVoters(this.voters)): void {
+    const isPreVote = this.#role.name === 'pre-candidate'
+    const term = this.term + (isPreVote ? 1 : 0)
+    const claims = claimsOf(this.#log, this.#commit, this.self, candidacy.isVouchedFor(this.#electors))
+    const asked = { isPreVote, ...claims, position: endPosition(this.#log) }
+    for (const to of voters)
       if (to !== this.self) this.#send({ type: 'vote-request', from: this.self, to, term, ...asked })
   }
 
@@ -375,6 +377,7 @@ export class RaftGroup {
     if (role.name !== (isPreVote ? 'pre-candidate' : 'candidate') || !('candidacy' in role)) return
     if (isGranted && term !== this.term + (isPreVote ? 1 : 0)) return
     role.candidacy.answered(from, isGranted, position)
+    this.#askForVotes(role.candidacy, role.candidacy.takeDoubters(this.#electors))
     if (role.name === 'candidate') this.#countVotes()
     else if (role.candidacy.isWonIn(this.#electors) && role.candidacy.isLongestOf(this.#electors))
       this.#campaign()

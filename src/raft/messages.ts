@@ -30,8 +30,8 @@ interface Envelope {
 
 /**
  * RequestVote (Raft §5.2). A pre-vote asks whether it would be given, and changes nothing (Raft thesis §9.6).
- * `isComplete`: nothing was ever committed without the sender, so that its log has all that was. `isNeeded`: nothing is committed without it
- * behind the last mark of its log, if that mark is in the log of those who lead.
+ * `isComplete`: nothing was ever committed without the sender or one who has voted for it, so that its log has all that was. `isNeeded`:
+ * nothing is committed without it behind the last mark of its log, if that mark is in the log of those who lead.
  */
 export interface VoteRequest extends Envelope {
   readonly type: 'vote-request'

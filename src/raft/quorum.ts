@@ -37,6 +37,15 @@ export function isQuorum(voters: Voters, agrees: (voter: ReplicaId) => boolean):
   return isMajority(voters.current, agrees) && (voters.old === null || isMajority(voters.old, agrees))
 }
 
+/**
+ * Whether no set has a majority without one of those for whom `agrees` holds, so that one of them had a part in each commit. Of an even
+ * number half suffice (Howard et al., Flexible Paxos, 2016).
+ */
+export function meetsEveryMajority({ current, old }: Voters, agrees: (voter: ReplicaId) => boolean): boolean {
+  const isOther = (voter: ReplicaId): boolean => !agrees(voter)
+  return !isMajority(current, isOther) && (old === null || !isMajority(old, isOther))
+}
+
 /** How many of a set of voters are more than half of it. */
 export function majorityOf(set: readonly ReplicaId[]): number {
   return Math.floor(set.length / 2) + 1

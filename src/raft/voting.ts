@@ -4,17 +4,18 @@ import type { VoteRequest } from './messages.ts'
 import { isNeeded } from './quorum.ts'
 import { endPosition, isMarkCommitted, isOwing, type ReplicatedLog } from './replicated-log.ts'
 
-/** The facts that a candidate tells of its log: see VoteRequest. */
+/** The facts that a candidate tells of its log: see VoteRequest. `isVouchedFor`: as Candidacy tells it. */
 export function claimsOf(
   { marks }: ReplicatedLog,
   commit: LogPosition,
   self: ReplicaId,
+  isVouchedFor: boolean,
 ): Pick<VoteRequest, 'isComplete' | 'isNeeded'> {
   const last = marks.last()
   const isVital = isNeeded(last.voters, self)
   // A change that is under way has begun for all when its mark is committed. Before that others may lead without it.
   const isForAll = last.oldVoters === null || isMarkCommitted(last, commit)
-  return { isComplete: isVital && isForAll, isNeeded: isVital }
+  return { isComplete: isVouchedFor || (isVital && isForAll), isNeeded: isVital }
 }
 
 /**

@@ -63,7 +63,23 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a change of voters that is under way is taken to have begun for all',
-    edit(VOTING, 'isComplete: isVital && isForAll', 'isComplete: isVital'),
+    edit(VOTING, '(isVital && isForAll)', 'isVital'),
+  ),
+  mutant(
+    'a damaged voter is not told that others vouch for a candidate',
+    edit(GROUP, 'role.candidacy.takeDoubters(this.#electors)', '[]'),
+  ),
+  mutant(
+    'the new voters alone vouch for a candidate',
+    edit(QUORUM, ' && (old === null || !isMajority(old, isOther))', ''),
+  ),
+  mutant(
+    'the old voters alone vouch for a candidate',
+    edit(
+      QUORUM,
+      '!isMajority(current, isOther) && (old === null || !isMajority(old, isOther))',
+      '!isMajority(old ?? current, isOther)',
+    ),
   ),
   mutant('a voter that is gone is left out of three as of two', edit(QUORUM, 'set.length === 2 ?', 'true ?')),
   mutant(

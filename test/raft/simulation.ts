@@ -35,5 +35,6 @@ export function simulate(seed: number, lies = 0): { readonly elections: number; 
     })!
     happen()
   }
+  world.calm()
   return { elections: world.oracle.elections, commits: world.oracle.commits }
 }

@@ -70,6 +70,15 @@ export class ToyReplica {
     this.call((group) => group.progressed())
   }
 
+  /** Its disk has everything, also what it writes on hearing so. */
+  sync(): void {
+    for (let round = 0; round < 3; round++) {
+      this.syncJournal()
+      this.syncFile()
+      this.syncFile()
+    }
+  }
+
   /** See ToyLog.crash. */
   crash(isPowerCut: boolean, lost: number): void {
     this.group = null

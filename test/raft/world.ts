@@ -4,6 +4,7 @@ import { BLANK_MARK } from '../../src/base/marks.ts'
 import type { ReplicaId } from '../../src/base/replica-id.ts'
 import type { RaftGroup } from '../../src/raft/group.ts'
 import type { Message } from '../../src/raft/messages.ts'
+import { isOwing } from '../../src/raft/replicated-log.ts'
 import { seededRandom } from '../support/seeded-random.ts'
 import { heartbeatsFor } from './heartbeat.ts'
 import { Oracle, Violation } from './oracle.ts'
@@ -139,6 +140,22 @@ function afterDamagedChange(): Beginning {
   return { logs: [damaged, most, { ...most, batches: [first] }], committed: most }
 }
 
+/**
+ * The first replica has ended a change from itself and the second one to three voters, and then lost a batch. `isShared`: the third one
+ * has the end of the change, and a batch behind it, which is committed. Otherwise only the first one had it, and its vote is needed.
+ */
+function afterDamagedGrowth(isShared: boolean): Beginning {
+  const first = { value: 1, term: 1, baseOffset: 0, endOffset: 1 }
+  const second = { value: 2, term: 1, baseOffset: 1, endOffset: 2 }
+  const two = REPLICAS.slice(0, 2)
+  const marks = [mark(0, 0), mark(1, 0)].map((one) => ({ ...one, voters: two }))
+  const vote = { term: 1, votedFor: 'a' }
+  const begun = { marks: [...marks, { ...mark(1, 1), minor: 1, oldVoters: two }], batches: [first], vote }
+  const ended = { marks: [...begun.marks, { ...mark(1, 1), minor: 2 }], batches: [first, second], vote }
+  const third = isShared ? ended : begun
+  return { logs: [{ marks, vote, claim: { term: 1, minor: 2, offset: 2 } }, begun, third], committed: third }
+}
+
 /** The first replica leads, and has committed two batches with the second one. That is about to hear of the first batch once more. */
 function afterLateAppend(): Beginning {
   const first = { value: 1, term: 1, baseOffset: 0, endOffset: 1 }
@@ -158,7 +175,13 @@ const BEGINNINGS: readonly (() => Beginning)[] = [
 ]
 
 /** Where some begin instead, in turns. */
-const RARE_BEGINNINGS: readonly (() => Beginning)[] = [afterLonelyChange, afterDamagedChange, afterLateAppend]
+const RARE_BEGINNINGS: readonly (() => Beginning)[] = [
+  afterLonelyChange,
+  afterDamagedChange,
+  afterLateAppend,
+  () => afterDamagedGrowth(false),
+  () => afterDamagedGrowth(true),
+]
 const RARE_ONE_IN = 16
 
 function beginningOf(seed: number): Beginning {
@@ -176,6 +199,7 @@ export class World implements Observer {
   #isLiedTo = false
   #messages: Message[] = []
   readonly #gone = new Set<ReplicaId>()
+  readonly #loneVoters = new Set<ReplicaId>()
   #sides = new Map<ReplicaId, number>()
   #nextValue = 1
 
@@ -352,12 +376,47 @@ export class World implements Observer {
       else if (this.habits.changesVoters) {
         const pool = [...REPLICAS]
         const voters = Array.from(
-          { length: 1 + this.below(3) },
+          { length: 1 + this.below(4) },
           () => pool.splice(this.below(pool.length), 1)[0]!,
         )
         group.changeVoters(voters)
       }
     })
+  }
+
+  /**
+   * All faults end, and somebody has to be elected. Nobody has to where a replica is gone, or where one that lacks what it once held has been
+   * the only voter: nobody else can say what was committed.
+   */
+  calm(): void {
+    if (this.#isLiedTo || this.#gone.size > 0) return
+    this.#sides.clear()
+    for (const replica of this.replicas) {
+      replica.log.isStuck = false
+      if (replica.group !== null) replica.crash(false, 0)
+      replica.log.recover()
+      replica.start()
+    }
+    if (this.replicas.some(({ id, log }) => isOwing(log) && this.#loneVoters.has(id))) return
+    // Who is refused learns the term of the others, and a later round is in that one.
+    for (const replica of [...this.replicas, ...this.replicas, ...this.replicas]) {
+      replica.call((group) => group.stand())
+      for (let beats = 0; beats < 3; beats++) {
+        this.#settle()
+        if (this.#leaders().length > 0) return
+        replica.call((group) => group.beat())
+      }
+    }
+    throw new Violation('nobody is elected, though all replicas are there and hear each other')
+  }
+
+  /** Disks and the network go on, without fault, until nothing is under way. */
+  #settle(): void {
+    do {
+      for (const message of this.#messages.splice(0))
+        this.replicas.find(({ id }) => id === message.to)?.call((group) => group.receive(message, false))
+      for (const replica of this.replicas) replica.sync()
+    } while (this.#messages.length > 0)
   }
 
   /** A replica is told something that has the form of a message, and no sense. */
@@ -381,6 +440,8 @@ export class World implements Observer {
       this.oracle.elected(id, group.term, log)
       group.feed(REPLICAS)
     }
+    const { current } = group.voters
+    if (current.length === 1) this.#loneVoters.add(current[0]!)
     this.oracle.committed(id, group.commit, log)
   }
 

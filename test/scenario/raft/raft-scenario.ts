@@ -116,7 +116,7 @@ class Scenario implements Observer {
         this.#add(name)
         return
       case 'sync':
-        sync(this.#replica(name))
+        this.#replica(name).sync()
         return
       case 'deliver':
         this.#deliver(this.#takeMessages(name, other))
@@ -193,7 +193,7 @@ class Scenario implements Observer {
     this.#isSettling = true
     for (let round = 0; round < 100; round++) {
       for (const replica of this.#replicas.values()) {
-        sync(replica)
+        replica.sync()
         for (const follower of replica.group?.followers ?? [])
           replica.call((group) => {
             this.#send(replica, group, follower)
@@ -216,14 +216,6 @@ class Scenario implements Observer {
 }
 
 /** A cut needs the journal, then two syncs of the file, then the journal again. */
-function sync(replica: ToyReplica): void {
-  for (let round = 0; round < 3; round++) {
-    replica.syncJournal()
-    replica.syncFile()
-    replica.syncFile()
-  }
-}
-
 function positionText({ term, minor, offset }: LogPosition): string {
   return `${term}.${minor}@${offset}`
 }
