@@ -7,6 +7,7 @@ it('a reply that is not committed in time is refused when its time has come, at 
   const overloads = { queue: 0, share: 0 }
   const answers = new Answers<string>({
     environment,
+    log: { endOffset: 0, highWatermark: 0, confirmLeadership: () => null },
     commitTimeoutMs: 30_000,
     unansweredMax: 10,
     overloads,
@@ -14,7 +15,7 @@ it('a reply that is not committed in time is refused when its time has come, at 
   const heard: (string | Refused)[] = []
   // (0.1 + 30000) - 30000 is less than 0.1.
   environment.advance(0.1)
-  answers.reply(answers.take((answer) => heard.push(answer), null)!, 'done', 1, 0)
+  answers.reply(answers.take((answer) => heard.push(answer), null)!, 'done', 1)
   environment.advance(29_999)
   expect(heard).toEqual([])
   environment.advance(1)

@@ -1,6 +1,7 @@
 import { assert } from '../base/assert.ts'
 import type { Environment, Timer } from '../base/environment.ts'
 import type { Refusal } from './machine.ts'
+import type { MachineLog } from './machine-log.ts'
 
 /** A refusal of the runtime: the command was not decided, or its answer was lost and it may have happened. */
 export interface Refused {
@@ -19,12 +20,18 @@ export interface OverloadCounts {
   share: number
 }
 
+type AnswersLog = Pick<MachineLog, 'endOffset' | 'highWatermark' | 'confirmLeadership'>
+
 type Answer<Reply> = (answer: Reply | Refused) => void
 
 /** A command from when it is taken until its caller has heard. */
 interface Asked<Reply> {
   readonly answer: Answer<Reply>
   readonly client: object | null
+  /** The end offset of the log when it was taken: a commit beyond that proves that nobody else led by then. */
+  readonly takenAtOffset: number
+  /** Whether the broker still led when the reply was there; null: nobody has to be asked. */
+  leadership: Promise<boolean> | null
   /** Called before it is answered. */
   unfollow: (() => void) | null
   reply: Reply | null
@@ -42,9 +49,13 @@ const HELD_TRIM_MIN = 1_024
 /**
  * The purgatory of a machine: commands that it has parked, by ticket, and replies that are held until what they tell is
  * committed. A reply that waits longer than `commitTimeoutMs` is dropped as 'unavailable'.
+ *
+ * A leader may have been deposed and not know it. So a reply with nothing written for it, such as a value that is read or a change that
+ * changes nothing, also waits until others have confirmed the leadership (Raft's ReadIndex, Ongaro 2014, section 6.4).
  */
 export class Answers<Reply> {
   readonly #environment: Environment
+  readonly #log: AnswersLog
   readonly #commitTimeoutMs: number
   readonly #unansweredMax: number
   readonly #overloads: OverloadCounts
@@ -59,11 +70,13 @@ export class Answers<Reply> {
 
   constructor(options: {
     environment: Environment
+    log: AnswersLog
     commitTimeoutMs: number
     unansweredMax: number
     overloads: OverloadCounts
   }) {
     this.#environment = options.environment
+    this.#log = options.log
     this.#commitTimeoutMs = options.commitTimeoutMs
     this.#unansweredMax = options.unansweredMax
     this.#overloads = options.overloads
@@ -89,7 +102,16 @@ export class Answers<Reply> {
       this.#byClient.set(client, own + 1)
     }
     const ticket = this.#nextTicket++
-    this.#parked.set(ticket, { answer, client, unfollow: null, reply: null, endOffset: 0, sinceMs: 0 })
+    this.#parked.set(ticket, {
+      answer,
+      client,
+      takenAtOffset: this.#log.endOffset,
+      leadership: null,
+      unfollow: null,
+      reply: null,
+      endOffset: 0,
+      sinceMs: 0,
+    })
     return ticket
   }
 
@@ -103,14 +125,19 @@ export class Answers<Reply> {
     this.#parked.get(ticket)!.unfollow = unfollow
   }
 
-  /** The machine has answered; the caller hears when the high watermark reaches `endOffset`, and at once where that is 0. */
-  reply(ticket: number, reply: Reply, endOffset: number, highWatermark: number): void {
+  /** The machine has answered; the caller hears when the high watermark reaches `endOffset`, and at once where that is null. */
+  reply(ticket: number, reply: Reply, endOffset: number | null): void {
     const asked = this.#parked.get(ticket)
     assert(asked !== undefined, 'a ticket is answered once')
     this.#parked.delete(ticket)
     asked.reply = reply
-    if (endOffset === 0 || (this.#heldStart === this.#held.length && endOffset <= highWatermark)) {
-      this.#tell(asked, reply)
+    if (endOffset !== null && endOffset <= asked.takenAtOffset)
+      asked.leadership = this.#log.confirmLeadership()
+    if (
+      endOffset === null ||
+      (this.#heldStart === this.#held.length && endOffset <= this.#log.highWatermark)
+    ) {
+      this.#tellReply(asked)
       return
     }
     asked.endOffset = endOffset
@@ -132,6 +159,12 @@ export class Answers<Reply> {
     this.#heldStart = 0
     this.#parked.clear()
     for (const asked of all) this.#tell(asked, { refused })
+  }
+
+  #tellReply(asked: Asked<Reply>): void {
+    const { leadership, reply } = asked
+    if (leadership === null) this.#tell(asked, reply!)
+    else void leadership.then((isLed) => this.#tell(asked, isLed ? reply! : { refused: 'not-leader' }))
   }
 
   #tell(asked: Asked<Reply>, answer: Reply | Refused): void {
@@ -162,7 +195,8 @@ export class Answers<Reply> {
   #letGo(isDue: (held: Asked<Reply>) => boolean, refused: Refusal | null): void {
     while (this.#heldStart < this.#held.length && isDue(this.#held[this.#heldStart]!)) {
       const asked = this.#held[this.#heldStart++]!
-      this.#tell(asked, refused === null ? asked.reply! : { refused })
+      if (refused === null) this.#tellReply(asked)
+      else this.#tell(asked, { refused })
     }
     if (this.#heldStart === this.#held.length || this.#heldStart >= HELD_TRIM_MIN) {
       this.#held = this.#held.slice(this.#heldStart)

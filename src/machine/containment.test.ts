@@ -6,7 +6,7 @@ import { Leadership } from './leadership.ts'
 import type { EventCodec } from './machine.ts'
 import { type Caller, type HostedMachine, MachineRuntime } from './runtime.ts'
 
-/** A machine that says back what it is told, parks 'wait', and breaks on the word that it can't bear. */
+/** A machine that says back what it is told, but not twice, parks 'wait', and breaks on the word that it can't bear. */
 class Parrot implements HostedMachine<string, string, string, never, string> {
   readonly words: string[] = []
   readonly #unbearable: string
@@ -17,6 +17,7 @@ class Parrot implements HostedMachine<string, string, string, never, string> {
 
   decide(word: string, ticket: number) {
     if (word === 'wait') return { events: [], replies: [], timers: [] }
+    if (this.words.at(-1) === word) return { events: [], replies: [{ ticket, reply: 'again' }], timers: [] }
     return { events: [word], replies: [{ ticket, reply: word }], timers: [] }
   }
 
@@ -51,7 +52,7 @@ async function runtimeOn(log: MemoryMachineLog, unansweredMax = 100) {
     overloads,
   })
   await runtime.start()
-  return { runtime, overloads }
+  return { runtime, overloads, environment }
 }
 
 describe('a query', () => {
@@ -84,6 +85,38 @@ describe('a query', () => {
     expect(await runtime.query('')).toEqual({ refused: 'not-leader' })
     log.confirmation = Promise.resolve(true)
     expect(await runtime.query('')).toBe('')
+  })
+})
+
+describe('a command for which nothing is written', () => {
+  test('is refused where another leads by now, although nobody has said so yet', async () => {
+    const log = new MemoryMachineLog()
+    const { runtime } = await runtimeOn(log)
+    await runtime.submit('one')
+    log.confirmation = Promise.resolve(true)
+    expect(await runtime.submit('one')).toBe('again')
+    log.confirmation = Promise.resolve(false)
+    expect(await runtime.submit('one')).toEqual({ refused: 'not-leader' })
+  })
+
+  test('has no proof in the commit of what was appended before it came', async () => {
+    const log = new MemoryMachineLog({ isAutoCommitting: false })
+    const { runtime } = await runtimeOn(log)
+    log.confirmation = Promise.resolve(false)
+    const first = runtime.submit('one')
+    await new Promise((resolve) => setImmediate(resolve))
+    const second = runtime.submit('one')
+    log.commitTo()
+    expect([await first, await second]).toEqual(['one', { refused: 'not-leader' }])
+  })
+
+  test('asks nobody where it waits for what is appended after it came', async () => {
+    const log = new MemoryMachineLog()
+    const { runtime, environment } = await runtimeOn(log)
+    log.confirmation = Promise.resolve(false)
+    const replies: Promise<unknown>[] = []
+    environment.inOneTurn(() => replies.push(runtime.submit('one'), runtime.submit('one')))
+    expect(await Promise.all(replies)).toEqual(['one', 'again'])
   })
 })
 

@@ -152,6 +152,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     this.#decided = new EventBatches(codec, options.batchBytesMax, null, machine.isAtomic)
     this.#answers = new Answers({
       environment,
+      log: this.#log,
       unansweredMax: options.unansweredMax ?? UNANSWERED_MAX,
       commitTimeoutMs: options.commitTimeoutMs ?? COMMIT_TIMEOUT_MS,
       overloads: options.overloads ?? { queue: 0, share: 0 },
@@ -270,18 +271,16 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
 
   /**
    * Answers a question from the state as it is: no event, nothing written. What is told is committed, and no other leader has
-   * come to something newer by the time it was asked (linearizable reads: Raft's ReadIndex, Ongaro 2014, section 6.4).
+   * come to something newer by the time it was asked (a linearizable read: see Answers).
    */
-  async query(query: Query): Promise<Reply | Refused> {
+  query(query: Query): Promise<Reply | Refused> {
     const refusal = this.#refusalNow()
-    if (refusal !== null) return { refused: refusal }
-    const leadership = this.#log.confirmLeadership()
-    const answer = await new Promise<Reply | Refused>((resolve) => {
+    if (refusal !== null) return Promise.resolve({ refused: refusal })
+    return new Promise((resolve) => {
       const ticket = this.#answers.take(resolve, null)
       if (ticket === null) return resolve({ refused: 'overloaded' })
       this.#contained(() => this.#reply(ticket, this.#machine.answer!(query, this.#now())))
     })
-    return leadership === null || (await leadership) ? answer : { refused: 'not-leader' }
   }
 
   /** Ends a producer's transaction in this log: appends the marker and lets the machine know. null: it is committed. */
@@ -386,15 +385,15 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
   /** Tells others of a decision, as soon as it is committed. */
   #letOut(decision: HostedDecision<Command, Event, Reply, Effect>): void {
     for (const { ticket, reply, isVolatile } of decision.replies)
-      this.#reply(ticket, reply, isVolatile === true ? 0 : this.#stateEndOffset)
+      this.#reply(ticket, reply, isVolatile === true ? null : this.#stateEndOffset)
     for (const change of decision.timers) this.#timers.set(change)
     if (decision.effects === undefined || decision.effects.length === 0) return
     for (const effect of decision.effects) this.#effects.add(effect, this.#stateEndOffset)
     this.#effects.committed(this.#log.highWatermark)
   }
 
-  #reply(ticket: number, reply: Reply, endOffset = this.#stateEndOffset): void {
-    this.#answers.reply(ticket, reply, endOffset, this.#log.highWatermark)
+  #reply(ticket: number, reply: Reply, endOffset: number | null = this.#stateEndOffset): void {
+    this.#answers.reply(ticket, reply, endOffset)
   }
 
   /** Brings what was decided to the log: at the end of the turn, but at once where it belongs to a transaction. False: see `#append`. */

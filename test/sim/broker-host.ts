@@ -17,6 +17,7 @@ import type { MemoryNetwork } from '../support/memory-network.ts'
 import { SimulatedPort } from './client-port.ts'
 import { type SimulatedClock, SimulatedProcess } from './clock.ts'
 import type { EventLog } from './event-log.ts'
+import { GuestEnvironment } from './guest.ts'
 import { Violation } from './violation.ts'
 
 const CLIENT_PORT = 9092
@@ -63,6 +64,8 @@ export class BrokerHost {
   /** Its number in the cluster, once it was in one. */
   nodeId: number | null = null
   process: SimulatedProcess
+  /** The clocks and timers of the broker that was started last. */
+  guest: GuestEnvironment | null = null
   disk = new MemoryFileSystem()
   /** null: none runs, or it is not ready yet. */
   broker: Broker | null = null
@@ -116,6 +119,7 @@ export class BrokerHost {
     }
     events.add(this.name, 'starts')
     const own = this.#ownNetwork(process)
+    this.guest = new GuestEnvironment(process)
     Broker.start({
       options: BrokerOptions.from({
         'log.dirs': '/data',
@@ -125,7 +129,7 @@ export class BrokerHost {
         ...(this.#lostId === null ? {} : { 'node.id': `${this.#lostId}` }),
         ...options,
       }),
-      environment: process,
+      environment: this.guest,
       logger: events.loggerOf(this.name),
       fileSystem: disk,
       network: own,

@@ -28,7 +28,7 @@ interface Leaders {
 export class ClusterClient {
   readonly process: SimulatedProcess
   readonly #network: Network
-  readonly #hosts: readonly string[]
+  readonly hosts: readonly string[]
   readonly #told: (leader: ToldLeader) => void
   readonly #connections = new Map<string, Promise<ClientConnection>>()
   readonly #topics = new Map<string, Leaders>()
@@ -43,7 +43,7 @@ export class ClusterClient {
   ) {
     this.process = process
     this.#network = network
-    this.#hosts = hosts
+    this.hosts = hosts
     this.#told = told
   }
 
@@ -66,7 +66,7 @@ export class ClusterClient {
     request: OutgoingRequestOf<Name>,
     timeoutMs = REQUEST_MS_MAX,
   ): Promise<IncomingResponseOf<Name>> {
-    const host = this.#hosts[Math.floor(this.process.random() * this.#hosts.length)]!
+    const host = this.hosts[Math.floor(this.process.random() * this.hosts.length)]!
     return this.call(host, name, version, request, timeoutMs)
   }
 

@@ -30,6 +30,7 @@ const FAULTS: readonly Fault[] = [
   { name: 'power cut of all', weight: 3, begin: (world) => downFor(world.hosts, (host) => host.cutPower()) },
   { name: 'stop', weight: 4, begin: stopOne },
   { name: 'pause', weight: 5, begin: pauseSome },
+  { name: 'suspension', weight: 3, begin: suspendOne },
   { name: 'isolate', weight: 5, begin: isolate },
   { name: 'cut one way', weight: 4, begin: cutOneWay },
   { name: 'cut two brokers', weight: 3, begin: cutTwo },
@@ -94,6 +95,19 @@ function pauseSome(world: World): () => void {
     host.process.standsUntilMs = world.clock.nowMs + ms
     world.events.add(host.name, `stands still for ${Math.round(ms)} ms`)
   }
+  return NOTHING
+}
+
+/** A broker stands still, and its monotonic clock with it. When it goes on it hears clients before it hears other brokers. */
+function suspendOne(world: World): () => void {
+  if (world.hosts.some(({ process }) => process.standsUntilMs > world.clock.nowMs)) return NOTHING
+  const [host] = world.someHosts(1)
+  const ms = world.random() * 15_000
+  host!.process.standsUntilMs = world.clock.nowMs + ms
+  host!.guest?.suspend()
+  world.events.add(host!.name, `is suspended for ${Math.round(ms)} ms`)
+  const others = world.hosts.map(({ name }) => name)
+  world.admin.process.setTimer(ms + world.random() * 1_000, cut(world, pathsOf(host!.name, others)))
   return NOTHING
 }
 

@@ -113,4 +113,20 @@ export const KNOWN_SEEDS: readonly KnownSeed[] = [
     found:
       'a lock was taken back with the connection of an earlier attempt, after its client had heard that it held it',
   },
+  {
+    seed: 951319,
+    brokers: 3,
+    hosts: 'schedules',
+    minutes: 1,
+    faults: 20,
+    found: 'a damaged voter of two kept all from being elected while a third was added',
+  },
+  {
+    seed: 951446,
+    brokers: 3,
+    hosts: 'webhooks',
+    minutes: 1,
+    faults: 20,
+    found: 'a coordinator that had stood still told a group an older offset',
+  },
 ]

@@ -30,10 +30,20 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     'producers are remembered by batches that were cut off the log',
     edit('src/storage/log/log-replica.js', 'await this.#restore();', ''),
   ),
-  mutant(
-    'who has led answers as if it still did',
-    edit('src/raft/beats/heartbeats.js', 'this.#proofs.ask(led, callback);', 'callback(true);'),
-  ),
+  {
+    ...mutant(
+      'who has led answers as if it still did',
+      edit('src/raft/beats/heartbeats.js', 'this.#proofs.ask(led, callback);', 'callback(true);'),
+    ),
+    only: 'suspension',
+  },
+  {
+    ...mutant(
+      'a coordinator answers without asking anybody where it has nothing to write',
+      edit('src/machine/answers.js', 'endOffset <= asked.takenAtOffset', 'false'),
+    ),
+    only: 'suspension',
+  },
   mutant(
     'a new coordinator does not go on with transactions that were decided',
     edit(

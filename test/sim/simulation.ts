@@ -108,7 +108,9 @@ function beginClients(world: World, transactions: TransactionHistory): void {
   const slow = { pauseMs: 2 * pauseMs, isOver }
   world.begin(writeTransactions(world.newClient('t'), world.targets, transactions, { name: 't', ...slow }))
   world.begin(makeAndDeleteTopics(world, isOver))
-  world.begin(commitOffsets(world.newClient('g'), world.targets[0]!.topic, 'group', slow))
+  world.begin(
+    commitOffsets(world.newClient('g'), world.newClient('s'), world.targets[0]!.topic, 'group', slow),
+  )
   beginGroup(world, isOver)
 }
 
