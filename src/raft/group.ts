@@ -345,7 +345,7 @@ export class RaftGroup {
   }
 
   #mayVoteFor(request: VoteRequest): boolean {
-    return deservesVote(request, this.#log, this.#isGone(request.from))
+    return deservesVote(request, this.#log, this.#isGone)
   }
 
   #answerPreVote(request: VoteRequest, isNeedless: boolean): void {

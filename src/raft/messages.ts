@@ -32,6 +32,7 @@ interface Envelope {
  * RequestVote (Raft §5.2). A pre-vote asks whether it would be given, and changes nothing (Raft thesis §9.6).
  * `isComplete`: nothing was ever committed without the sender or one who has voted for it, so that its log has all that was. `isNeeded`:
  * nothing is committed without it behind the last mark of its log, if that mark is in the log of those who lead.
+ * The first without the second says that others vouch for the sender (ADR 34).
  */
 export interface VoteRequest extends Envelope {
   readonly type: 'vote-request'

@@ -55,7 +55,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a damaged voter elects who is needed, though others may have led since without the change that says so',
-    edit(VOTING, 'request.isNeeded && term === position.term', 'request.isNeeded'),
+    edit(VOTING, 'isComplete || term === position.term', 'true'),
   ),
   mutant(
     'who holds what others cannot be sent votes for anybody',
@@ -63,7 +63,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a change of voters that is under way is taken to have begun for all',
-    edit(VOTING, '(isVital && isForAll)', 'isVital'),
+    edit(VOTING, '(isVital && isForAll)', '(isVital)'),
   ),
   mutant(
     'a damaged voter is not told that others vouch for a candidate',

@@ -22,6 +22,7 @@ import { type Observer, ToyReplica } from '../../raft/toy-replica.ts'
  *   settle                        (disks, network and leaders go on until nothing happens; only roles and commits are told)
  *   crash a                       crash a 0.5               (its disk has lost half of the batches)             start a
  *   retain a 3                    (its log begins at offset 3 by now)
+ *   gone a b                    (a takes b to be gone for good)
  *   log a
  *
  * Lines that are indented are what was said. A position reads as term.minor@offset.
@@ -46,6 +47,7 @@ class Scenario implements Observer {
   #said: string[] = []
   #isSettling = false
   #nextValue = 1
+  readonly #gone = new Set<string>()
   readonly #commits = new Map<string, string>()
 
   run(line: string): void {
@@ -115,6 +117,9 @@ class Scenario implements Observer {
       case 'replica':
         this.#add(name)
         return
+      case 'gone':
+        this.#gone.add(`${name} ${other}`)
+        return
       case 'sync':
         this.#replica(name).sync()
         return
@@ -162,7 +167,11 @@ class Scenario implements Observer {
   #add(id: string): void {
     const genesis: Mark = { term: 0, minor: 0, startOffset: 0, voters: this.#voters, oldVoters: null }
     const marks = [this.#voters.includes(id) ? genesis : BLANK_MARK]
-    const replica = new ToyReplica(id, new ToyLog(id, { marks }, () => 0), this)
+    const replica = new ToyReplica(id, new ToyLog(id, { marks }, () => 0), {
+      decided: (...all) => this.decided(...all),
+      sent: (messages) => this.sent(messages),
+      isGone: (voter) => this.#gone.has(`${id} ${voter}`),
+    })
     this.#replicas.set(id, replica)
     this.#commits.set(id, positionText(replica.group!.commit))
   }
