@@ -51,7 +51,8 @@ const HELD_TRIM_MIN = 1_024
  * committed. A reply that waits longer than `commitTimeoutMs` is dropped as 'unavailable'.
  *
  * A leader may have been deposed and not know it. So a reply with nothing written for it, such as a value that is read or a change that
- * changes nothing, also waits until others have confirmed the leadership (Raft's ReadIndex, Ongaro 2014, section 6.4).
+ * changes nothing, also waits until others have confirmed the leadership (Raft's ReadIndex, Ongaro 2014, section 6.4). That needs no timer:
+ * a leader that nobody follows gives up within an election timeout.
  */
 export class Answers<Reply> {
   readonly #environment: Environment
@@ -64,6 +65,8 @@ export class Answers<Reply> {
   /** The held replies in order of their end offsets; those before `#heldStart` are gone. */
   #held: Asked<Reply>[] = []
   #heldStart = 0
+  /** Replies that are committed, and wait for the proof of leadership. */
+  readonly #unproven = new Set<Asked<Reply>>()
   readonly #byClient = new Map<object, number>()
   /** Rings when the oldest held reply has waited too long; null while none is held. */
   #commitTimer: Timer | null = null
@@ -82,9 +85,9 @@ export class Answers<Reply> {
     this.#overloads = options.overloads
   }
 
-  /** Commands that wait for the machine, or for commit. */
+  /** Commands that wait for the machine, for commit, or for a proof. */
   get count(): number {
-    return this.#parked.size + this.#held.length - this.#heldStart
+    return this.#parked.size + this.#unproven.size + this.#held.length - this.#heldStart
   }
 
   /** A ticket for a command; null: there are too many, or too many of this client. */
@@ -154,17 +157,24 @@ export class Answers<Reply> {
   /** Refuses everybody who waits; held ones hear it first. */
   refuseAll(refused: Refusal): void {
     this.#commitTimer?.cancel()
-    const all = [...this.#held.slice(this.#heldStart), ...this.#parked.values()]
+    const all = [...this.#unproven, ...this.#held.slice(this.#heldStart), ...this.#parked.values()]
     this.#held = []
     this.#heldStart = 0
     this.#parked.clear()
+    this.#unproven.clear()
     for (const asked of all) this.#tell(asked, { refused })
   }
 
   #tellReply(asked: Asked<Reply>): void {
     const { leadership, reply } = asked
-    if (leadership === null) this.#tell(asked, reply!)
-    else void leadership.then((isLed) => this.#tell(asked, isLed ? reply! : { refused: 'not-leader' }))
+    if (leadership === null) {
+      this.#tell(asked, reply!)
+      return
+    }
+    this.#unproven.add(asked)
+    void leadership.then((isLed) => {
+      if (this.#unproven.delete(asked)) this.#tell(asked, isLed ? reply! : { refused: 'not-leader' })
+    })
   }
 
   #tell(asked: Asked<Reply>, answer: Reply | Refused): void {

@@ -110,6 +110,17 @@ describe('a command for which nothing is written', () => {
     expect([await first, await second]).toEqual(['one', { refused: 'not-leader' }])
   })
 
+  test('is one of those that may wait while others are asked, and is refused when the machine ends', async () => {
+    const log = new MemoryMachineLog()
+    const { runtime } = await runtimeOn(log, 1)
+    await runtime.submit('one')
+    log.confirmation = new Promise(() => {})
+    const waiting = runtime.submit('one')
+    expect(await runtime.submit('one')).toEqual({ refused: 'overloaded' })
+    runtime.close('unavailable')
+    expect(await waiting).toEqual({ refused: 'unavailable' })
+  })
+
   test('asks nobody where it waits for what is appended after it came', async () => {
     const log = new MemoryMachineLog()
     const { runtime, environment } = await runtimeOn(log)

@@ -7,6 +7,8 @@ export interface InternalTopic {
   ensure(): Promise<boolean>
   /** null: the topic is not there. */
   partitionCount(): number | null
+  /** Resolves to true when this broker knows of a topic that any other has made by now, to false where that can't be found out. */
+  catchUp?(): Promise<boolean>
   /**
    * Whether a partition will be led in a moment, as far as is known here: its replicas have not chosen their first leader yet, or it is
    * this broker, which does not lead yet.

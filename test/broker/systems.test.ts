@@ -72,7 +72,7 @@ it('whoever asks while the first command has the topic made is answered too', as
     const word = `w${count % 10}`
     const submitted = system.port.submit(word, { kind: 'add', word, by: 1 })
     asked.push(submitted)
-    if (system.port.hasBegun) asked.push(system.port.query(word, { word }))
+    if (!(await system.port.isUnused())) asked.push(system.port.query(word, { word }))
     void submitted.then(() => {
       isAnswered = true
     })

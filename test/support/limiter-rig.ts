@@ -78,7 +78,7 @@ export class LimiterRig {
       return isCut() ? { refused: 'unavailable' } : reply
     }
     port.attach({
-      partitionCount: 1,
+      isUnused: async () => false,
       environment,
       leads: () => false,
       submit,

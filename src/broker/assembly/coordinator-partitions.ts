@@ -2,6 +2,7 @@ import type { InternalTopic } from '../../machine/internal-topic.ts'
 import type { MachineLog } from '../../machine/machine-log.ts'
 import type { LeaderCalls } from '../cluster/leader-calls.ts'
 import type { InternalTopicShape } from '../metadata/internal-topics.ts'
+import { NO_CHANGE } from '../metadata/metadata-command.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { LocalTopics } from '../partition/local-topics.ts'
 import { MachinePartition } from '../partition/machine-partition.ts'
@@ -65,6 +66,10 @@ export class CoordinatorPartitions implements InternalTopic {
       this.#ensuring = null
     })
     return this.#ensuring
+  }
+
+  async catchUp(): Promise<boolean> {
+    return !('refused' in (await this.#metadata.submit(NO_CHANGE)))
   }
 
   askElsewhere(partition: number, request: unknown): Promise<unknown> | null {

@@ -203,3 +203,10 @@ export type CommandOf<Kind extends MetadataCommand['kind']> = Extract<MetadataCo
 export interface MetadataReply {
   readonly outcome: MetadataOutcome
 }
+
+/** A command that changes nothing. As any other it is answered only when the image shows all that was decided before it. */
+export const NO_CHANGE: CommandOf<'alter-configs'> = {
+  kind: 'alter-configs',
+  alterations: [],
+  validateOnly: false,
+}

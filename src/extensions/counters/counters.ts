@@ -56,7 +56,7 @@ export class Counters {
     lengthS: number | null = null,
     more: Pick<CounterQuery, 'sketch' | 'sinceS'> = {},
   ): Promise<CounterValue | Refused> {
-    if (!this.#port.hasBegun) return { value: null, offsets: null, window: null }
+    if (await this.#port.isUnused()) return { value: null, offsets: null, window: null }
     const source = this.#port.sourceTopics?.find(namespace) ?? null
     const query: CounterQuery = { namespace, name, source, lengthS, ...more }
     return (await this.#port.query(machineKeyOf(namespace, name), query)) as CounterValue | Refused
@@ -122,7 +122,7 @@ export class Counters {
 
   /** The first namespaces of which there are counters or settings. */
   async namespaces(page: Page): Promise<readonly ListedNamespace[] | Refused> {
-    if (!this.#port.hasBegun) return []
+    if (await this.#port.isUnused()) return []
     const replies = await Promise.all(
       MACHINE_KEYS.map((key) => this.#port.submit(key, { kind: 'namespaces', page }, null)),
     )
@@ -141,7 +141,7 @@ export class Counters {
     after: string,
     limit: number,
   ): Promise<readonly Count[] | Refused> {
-    if (!this.#port.hasBegun) return []
+    if (await this.#port.isUnused()) return []
     const found: Count[] = []
     const page = { prefix, after, limit }
     // One after the other: each looks at all of its names.

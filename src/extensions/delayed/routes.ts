@@ -101,7 +101,7 @@ async function partOf(
   // What was deleted waits no longer, whether or not the machine has heard of it.
   const end = await port.sourceTopics!.endOf(room, Number.MAX_SAFE_INTEGER)
   if (end === null) return { refused: 'not-leader' }
-  if (!port.hasBegun) return { count: 0, records: [] }
+  if (await port.isUnused()) return { count: 0, records: [] }
   const query = { room, startOffset: end.startOffset, fromOffset, countMax }
   return (await port.query(roomKey(room), query)) as WaitingPart | Refused
 }

@@ -98,7 +98,7 @@ export class Locks {
   }
 
   async show(name: string): Promise<LockState | Refused> {
-    if (!this.#port.hasBegun) return { name, holders: [], waiting: 0 }
+    if (await this.#port.isUnused()) return { name, holders: [], waiting: 0 }
     const reply = await this.#port.query(name, { kind: 'show', name })
     return isRefused(reply) ? reply : (reply as Extract<LockReply, { kind: 'lock' }>).lock
   }
@@ -111,15 +111,15 @@ export class Locks {
 
   /** The tokens of a lock that count; null: nobody can say at the moment. */
   async tokens(name: string): Promise<LockTokens | null> {
-    // A broker that has not heard of the first lock yet is no reason to say that there is none: this makes sure that there is a machine.
-    if (!this.#port.hasBegun) await this.#port.submit(name, { kind: 'leave', name, id: '' }, null)
+    // This makes sure that there is a machine to ask.
+    if (await this.#port.isUnused()) await this.#port.submit(name, { kind: 'leave', name, id: '' }, null)
     const reply = await this.#port.query(name, { kind: 'tokens', name })
     return isRefused(reply) ? null : (reply as Extract<LockReply, { kind: 'tokens' }>).tokens
   }
 
   /** The locks of all machines that are held. */
   async list(page: Page): Promise<readonly LockState[] | Refused> {
-    if (!this.#port.hasBegun) return []
+    if (await this.#port.isUnused()) return []
     const replies = await Promise.all(
       EVERY_MACHINE.map((key) => this.#port.query(key, { kind: 'list', page })),
     )

@@ -18,7 +18,7 @@ function waiting() {
   const locks = new Locks({
     environment,
     submit,
-    hasBegun: true,
+    isUnused: async () => false,
     sourceTopics: null,
     sender: null,
     query: () => new Promise(() => {}),

@@ -157,7 +157,7 @@ async function answered(
   const { domain = 'default' } = request.query
   if (!isName(domain)) return problem('bad-request', `domain must ${NAME_FORM}`)
   // Whoever only looks has nothing made.
-  if (!port.hasBegun && command.kind !== 'set') return answer({ limits: [] })
+  if (command.kind !== 'set' && (await port.isUnused())) return answer({ limits: [] })
   const reply = await port.submit(domain, { ...command, domain } as LimiterCommand, request)
   if (isRefused(reply)) return problem('not-ready', `${refusalText(reply)}: try again`)
   return 'changed' in reply ? changedProblem(reply.changed) : answer(reply)

@@ -30,7 +30,7 @@ export function watchRoute(port: Port): HttpRoute {
 async function watch(port: Port, { query, aborted }: HttpRequest): Promise<HttpAnswer> {
   const { domain = 'default' } = query
   if (!isName(domain)) return problem('bad-request', `domain must ${NAME_FORM}`)
-  if (!port.hasBegun) return problem('not-found', 'there are no limits to watch: make one first')
+  if (await port.isUnused()) return problem('not-found', 'there are no limits to watch: make one first')
   const first = await port.submit(domain, { kind: 'list', domain, name: null }, null)
   if (isRefused(first)) return problem('not-ready', `the limiter is ${first.refused}: try again`)
   return eventsAnswer(events(port, domain, first, aborted))

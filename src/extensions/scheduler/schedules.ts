@@ -22,17 +22,17 @@ export class Schedules {
     this.#port = port
   }
 
-  submit(command: SchedulerCommand, request: HttpRequest | null): Promise<SchedulerReply | Refused> {
+  async submit(command: SchedulerCommand, request: HttpRequest | null): Promise<SchedulerReply | Refused> {
     // Whoever changes what is not there has nothing made. Workers may wait for the first schedule.
-    if (!this.#port.hasBegun && command.kind !== 'put' && command.kind !== 'work')
-      return Promise.resolve({ kind: 'unknown' })
+    if (command.kind !== 'put' && command.kind !== 'work' && (await this.#port.isUnused()))
+      return { kind: 'unknown' }
     return this.#port.submit(MACHINE_KEY, command, request)
   }
 
-  query(query: SchedulerQuery): Promise<SchedulerReply | Refused> {
-    if (this.#port.hasBegun) return this.#port.query(MACHINE_KEY, query)
+  async query(query: SchedulerQuery): Promise<SchedulerReply | Refused> {
+    if (!(await this.#port.isUnused())) return this.#port.query(MACHINE_KEY, query)
     const isOfOne = query.kind === 'runs' && query.schedule !== null
-    return Promise.resolve(NOTHING_YET[isOfOne ? 'show' : query.kind])
+    return NOTHING_YET[isOfOne ? 'show' : query.kind]
   }
 
   /** The time and chance of the broker; null: it is not there yet. */

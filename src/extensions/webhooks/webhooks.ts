@@ -34,21 +34,19 @@ export class Webhooks {
     this.port = port
   }
 
-  submit(command: ClientCommand, request: HttpRequest | null): Promise<WebhookReply | Refused> {
+  async submit(command: ClientCommand, request: HttpRequest | null): Promise<WebhookReply | Refused> {
     // Whoever changes what is not there has nothing made.
-    if (!this.port.hasBegun && command.kind !== 'put') return Promise.resolve({ kind: 'unknown' })
+    if (command.kind !== 'put' && (await this.port.isUnused())) return { kind: 'unknown' }
     return this.port.submit(command.id, command, request)
   }
 
-  show(id: string): Promise<WebhookReply | Refused> {
-    return this.port.hasBegun
-      ? this.port.query(id, { kind: 'show', id })
-      : Promise.resolve({ kind: 'unknown' })
+  async show(id: string): Promise<WebhookReply | Refused> {
+    return (await this.port.isUnused()) ? { kind: 'unknown' } : this.port.query(id, { kind: 'show', id })
   }
 
   /** A page of all of them, in the order of their ids. `next`: the last name of the page, where there are more. */
   async list(page: Page): Promise<WebhookPage | Refused> {
-    if (!this.port.hasBegun) return { items: [], next: null }
+    if (await this.port.isUnused()) return { items: [], next: null }
     const asked: Promise<WebhookReply | Refused>[] = []
     // A digit is the key of the machine of that number.
     for (let machine = 0; machine < MACHINE_COUNT; machine++)

@@ -333,6 +333,16 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
     return this.#options.topic.partitionCount() ?? 0
   }
 
+  /** See SystemPort.isUnused. */
+  async isUnused(): Promise<boolean> {
+    const { topic } = this.#options
+    return (
+      topic.partitionCount() === null &&
+      (await topic.catchUp?.()) !== false &&
+      topic.partitionCount() === null
+    )
+  }
+
   async positionOf(partition: number, source: PartitionId): Promise<SourcePosition | null | Refused> {
     const reply = await this.#host.queryTo(partition, { kind: 'position', source })
     return isRefused(reply) ? reply : (reply as PositionReply).position

@@ -165,9 +165,9 @@ export class SystemPort<Command, Reply, Query = never> {
     return this.#host?.query(key, query) ?? Promise.resolve({ refused: 'loading' })
   }
 
-  /** False: no command was ever decided, and there is no topic. The first command makes it. */
-  get hasBegun(): boolean {
-    return this.#host === null || this.#host.partitionCount > 0
+  /** Resolves to true where it is sure that no command was ever decided, by any broker: there is no topic. The first command makes it. */
+  isUnused(): Promise<boolean> {
+    return this.#host?.isUnused() ?? Promise.resolve(false)
   }
 
   /** The topics that the system reads; null: it is not hosted yet. */
@@ -205,7 +205,7 @@ export class SystemPort<Command, Reply, Query = never> {
 export interface RoutePort<Command, Reply, Query = never>
   extends Pick<
     SystemPort<Command, Reply, Query>,
-    'query' | 'hasBegun' | 'sourceTopics' | 'environment' | 'sender'
+    'query' | 'isUnused' | 'sourceTopics' | 'environment' | 'sender'
   > {
   /** See SystemPort.submit. A request submits one command for a key. null: there is no request. */
   submit(
@@ -218,9 +218,8 @@ export interface RoutePort<Command, Reply, Query = never>
 
 /** The host of a system as a port asks it. */
 interface SystemAsked<Command, Reply, Query> {
-  /** 0 while there is no topic. */
-  readonly partitionCount: number
   readonly environment: Environment
+  isUnused(): Promise<boolean>
   leads(key: string): boolean
   submit(
     key: string,

@@ -6,7 +6,7 @@ import type {
   AlterPartitionReassignmentsResponseResponsePartition,
   ListPartitionReassignmentsResponseTopic,
 } from '../../../protocol/generated/index.ts'
-import type { CommandOf } from '../../metadata/metadata-command.ts'
+import { type CommandOf, NO_CHANGE } from '../../metadata/metadata-command.ts'
 import type { MetadataImage, TopicImage } from '../../metadata/metadata-image.ts'
 import { isSameList, reassignmentOf } from '../../metadata/partition-image.ts'
 import type { Handler } from '../../net/handler.ts'
@@ -71,9 +71,7 @@ export function alterPartitionReassignmentsHandler(
 
 /** Resolves to null when this broker knows of all moves so far: where they lead, and what taking one back means, is judged here. */
 async function caughtUp({ metadata, environment }: AdminPorts, timeoutMs: number): Promise<Refusal | null> {
-  // Also a command that changes nothing is answered only when the image shows all that was decided before it.
-  const shown = metadata.submit({ kind: 'alter-configs', alterations: [], validateOnly: false })
-  const outcome = await within(environment, Math.max(1, timeoutMs), shown, TIMED_OUT)
+  const outcome = await within(environment, Math.max(1, timeoutMs), metadata.submit(NO_CHANGE), TIMED_OUT)
   return 'refused' in outcome ? [refusalCode(outcome.refused), null] : null
 }
 

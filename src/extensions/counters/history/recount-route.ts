@@ -68,7 +68,7 @@ async function begin(
   if ('refused' in names) return refusedProblem(names)
   if (names.length > RECOUNT_MAX)
     return problem('bad-request', `there are more than ${RECOUNT_MAX} counters: name a prefix of some`)
-  const accounts = port.hasBegun ? await accountsOf(port, namespace, names) : []
+  const accounts = (await port.isUnused()) ? [] : await accountsOf(port, namespace, names)
   if ('refused' in accounts) return refusedProblem(accounts)
   if (name !== undefined && accounts.length === 0) return notFound(namespace, name)
   return accounts

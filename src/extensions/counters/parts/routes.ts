@@ -55,7 +55,7 @@ export function partsRoutes(port: Port): readonly HttpRoute[] {
 
 async function show(port: Port, { parameters }: HttpRequest): Promise<HttpAnswer> {
   const { namespace, name } = parameters as { namespace: string; name: string }
-  if (!port.hasBegun) return notFound(namespace, name)
+  if (await port.isUnused()) return notFound(namespace, name)
   const reply = await port.submit(machineKeyOf(namespace, name), { kind: 'parts', namespace, name }, null)
   if (isRefused(reply)) return refusedProblem(reply)
   const { parts } = reply as Extract<CounterReply, { parts: unknown }>

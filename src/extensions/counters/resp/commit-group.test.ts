@@ -6,11 +6,11 @@ import type { Change } from '../changes.ts'
 import type { CounterCommand, CounterQuery, CounterReply } from '../counter-command.ts'
 import { CommitGroup } from './commit-group.ts'
 
-it('what can not be changed is told by a machine that leads alone, and what is changed all the same', async () => {
+it('each change of a group has the answer that the machine gives for it, which is asked once', async () => {
   const port = new SystemPort<CounterCommand, CounterReply, CounterQuery>()
   const environment = new ManualEnvironment()
   port.attach({
-    partitionCount: 4,
+    isUnused: async () => false,
     environment,
     leads: () => true,
     query: async () => ({ refused: 'not-leader' }),
@@ -25,7 +25,7 @@ it('what can not be changed is told by a machine that leads alone, and what is c
     ask({ kind: 'delete', name: 'about' })
   })
   await settled()
-  expect(answers).toEqual([{ value: 7 }, { refused: 'not-leader' }])
+  expect(answers).toEqual([{ value: 7 }, { fault: 'not-there' }])
 })
 
 /** A group whose machine answers when it is told to, and how many changes it was asked for at a time. */
@@ -35,7 +35,7 @@ function rig() {
   const groups: number[] = []
   const answers: (() => void)[] = []
   port.attach({
-    partitionCount: 4,
+    isUnused: async () => false,
     environment,
     leads: () => true,
     query: async () => ({ value: null, offsets: null, window: null }),

@@ -113,7 +113,7 @@ export class CommitGroup {
 
   async #decideIn(namespace: string, asked: readonly AskedChange[]): Promise<void> {
     const changes = asked.map(({ change }) => change)
-    if (!this.#port.hasBegun && changes.every(({ kind }) => kind === 'get')) {
+    if (changes.every(({ kind }) => kind === 'get') && (await this.#port.isUnused())) {
       for (const { answer } of asked) answer({ fault: 'not-there' })
       return
     }

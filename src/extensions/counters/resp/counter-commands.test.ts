@@ -23,7 +23,7 @@ it('reading makes no counter, nor a topic for them', async () => {
   expect(await redis.get('web:home')).toBeNull()
   expect(await redis.mget('web:home', 'about')).toEqual([null, null])
   expect(await redis.exists('web:home')).toBe('0')
-  expect(system.port.hasBegun).toBe(false)
+  expect(await system.port.isUnused()).toBe(true)
 })
 
 it('counts, and answers as Redis does', async () => {

@@ -75,7 +75,7 @@ async function show(port: Port, request: HttpRequest): Promise<HttpAnswer> {
   const namespace = request.parameters['namespace']!
   const fault = nameFault(namespace)
   if (fault !== null) return problem('bad-request', fault)
-  if (!port.hasBegun) return notFound(request)
+  if (await port.isUnused()) return notFound(request)
   const reply = await port.submit(FIRST, { kind: 'settings', namespace }, request)
   if (isRefused(reply)) return refusedProblem(reply)
   const { before } = settingsOf(reply) as Kept
@@ -92,7 +92,7 @@ async function change(
   const namespace = request.parameters['namespace']!
   const fault = nameFault(namespace)
   if (fault !== null) return problem('bad-request', fault)
-  if (given === null && !port.hasBegun) return notFound(request)
+  if (given === null && (await port.isUnused())) return notFound(request)
   const command: SettingsCommand = { kind: 'configure', namespace, given, ...conditionOf(request) }
   const reply = await port.submit(FIRST, command, request)
   if (isRefused(reply)) return refusedProblem(reply)
