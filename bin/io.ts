@@ -1,9 +1,9 @@
 import { once } from 'node:events'
-import { constants, setPriority } from 'node:os'
 import type { Readable, Writable } from 'node:stream'
 import { type Environment, systemEnvironment } from '../src/base/environment.ts'
 import { EXIT_FAILED } from './exit-code.ts'
 import { typedSecrets } from './typed-secrets.ts'
+import { yieldToOthers } from './yield-to-others.ts'
 
 /** The world of a command besides brokers: data goes to `out`, messages go to `note`. */
 export interface Io {
@@ -93,7 +93,7 @@ export function processIo(): Io {
     },
     exitAtOnce: (exitCode) => process.exit(exitCode),
     onFault: (callback) => void process.on('uncaughtException', callback),
-    yieldToOthers: () => setPriority(constants.priority.PRIORITY_BELOW_NORMAL),
+    yieldToOthers,
     outliveReaders() {
       endsWithReaders = false
     },

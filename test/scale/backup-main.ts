@@ -11,7 +11,7 @@ import { Producer } from '../../src/client/producer.ts'
 import { createTopic } from '../../src/client/topic-admin.ts'
 import { compareLogs } from '../crash/drill/comparison.ts'
 import { startBroker } from '../support/broker-process.ts'
-import { Child, outcomeOf } from '../support/child.ts'
+import { outcomeOf } from '../support/child.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { openCluster } from '../support/open-cluster.ts'
 import { builtFile } from '../support/package-root.ts'
@@ -21,17 +21,17 @@ import { median } from '../support/statistics.ts'
 const { values } = parseArgs({
   options: {
     gigabytes: { type: 'string', default: '10' },
-    seconds: { type: 'string', default: '20' },
-    pairs: { type: 'string', default: '3' },
+    seconds: { type: 'string', default: '10' },
+    pairs: { type: 'string', default: '9' },
     directory: { type: 'string', default: tmpdir() },
     help: { type: 'boolean', default: false },
   },
 })
 if (values.help) {
-  console.log(`npm run scale:backup -- [--gigabytes 10] [--seconds 20] [--pairs 3] [--directory DIR]
+  console.log(`npm run scale:backup -- [--gigabytes 10] [--seconds 10] [--pairs 9] [--directory DIR]
 
-Fills a broker with so many bytes, backs it up to DIR, restores it there, and compares both by digests. Then writes on for so many seconds, with
-a backup every ten seconds and without, in turns. Needs three times the bytes.`)
+Fills a broker with so many bytes, backs it up to DIR, restores it there, and compares both by digests. Then writes on, in turns alone for so
+many seconds and during a backup of all that is new. Needs three times the bytes, and twice what is written then.`)
   process.exit(0)
 }
 
@@ -100,31 +100,34 @@ restored.close()
 await copy.kill()
 await rm(restoredPath, { recursive: true })
 
-const rates = { without: [] as number[], with: [] as number[] }
-const durationMs = Number(values.seconds) * 1_000
-for (let pair = 0; pair < Number(values.pairs); pair++)
-  for (const name of ['without', 'with'] as const) {
-    const args = [
-      builtFile('bin/millrace.cjs'),
-      'backup',
-      'schedule',
-      place,
-      '--bootstrap',
-      broker.bootstrap,
-      ...http,
-    ]
-    const schedule = name === 'with' ? new Child(process.execPath, args) : null
-    await schedule?.waitFor('stderr', /backup \d+ of/)
-    const startMs = performance.now()
-    const written = await write(cluster, () => performance.now() - startMs >= durationMs)
-    rates[name].push(written / 1e3 / (performance.now() - startMs))
-    await schedule?.kill('SIGTERM')
-  }
-const [without, during] = [median(rates.without), median(rates.with)]
-const cost = (100 * (1 - during / without)).toFixed(1)
-console.log(
-  `producers write ${without.toFixed(0)} MB/s, and ${during.toFixed(0)} with a backup every ten seconds: ${cost} % less`,
+/** Writes until `isOver`. Resolves to how much, and for how long. */
+async function stretch(isOver: (elapsedMs: number) => boolean): Promise<{ bytes: number; ms: number }> {
+  const startMs = performance.now()
+  const written = await write(cluster, () => isOver(performance.now() - startMs))
+  return { bytes: written, ms: performance.now() - startMs }
+}
+
+// A machine's speed changes from one minute to the next: each backup is compared with the seconds before it.
+const costs: number[] = []
+for (let pair = 0; pair < Number(values.pairs); pair++) {
+  const alone = await stretch((elapsedMs) => elapsedMs >= Number(values.seconds) * 1_000)
+  let isDone = false
+  const backedUp = timed('create', place, '--bootstrap', broker.bootstrap, ...http).finally(() => {
+    isDone = true
+  })
+  const [beside] = await Promise.all([stretch(() => isDone), backedUp])
+  const cost = 100 * (1 - (alone.bytes + beside.bytes) / (alone.ms + beside.ms) / (alone.bytes / alone.ms))
+  costs.push(cost)
+  const [before, during] = [alone, beside].map(({ bytes, ms }) => (bytes / 1e3 / ms).toFixed(0))
+  const seconds = (beside.ms / 1_000).toFixed(1)
+  console.log(
+    `  ${before} MB/s alone, ${during} during a backup of ${seconds} s: ${cost.toFixed(1)} % less in all`,
+  )
+}
+const [middle, least, most] = [median(costs), Math.min(...costs), Math.max(...costs)].map((cost) =>
+  cost.toFixed(1),
 )
+console.log(`with ${values.seconds} s between backups producers write ${middle} % less (${least} to ${most})`)
 cluster.close()
 await broker.kill()
 await rm(directory, { recursive: true, force: true })
