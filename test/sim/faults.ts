@@ -107,7 +107,11 @@ function suspendOne(world: World): () => void {
   host!.guest?.suspend()
   world.events.add(host!.name, `is suspended for ${Math.round(ms)} ms`)
   const others = world.hosts.map(({ name }) => name)
-  world.admin.process.setTimer(ms + world.random() * 1_000, cut(world, pathsOf(host!.name, others)))
+  const heal = cut(world, pathsOf(host!.name, others))
+  world.lingering.add(heal)
+  world.admin.process.setTimer(ms + world.random() * 1_000, () => {
+    if (world.lingering.delete(heal)) heal()
+  })
   return NOTHING
 }
 

@@ -140,6 +140,8 @@ async function suffer(world: World, { minutes, faults, only }: SimulationOptions
 async function mend(world: World): Promise<void> {
   world.events.add('world', 'is mended')
   world.ambush = null
+  for (const undo of world.lingering) undo()
+  world.lingering.clear()
   for (const host of world.hosts) {
     if (host.state === 'stopping') host.kill()
     if (host.state === 'down') host.start()

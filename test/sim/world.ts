@@ -71,6 +71,8 @@ export class World {
   #failure: Error | null = null
   #isOver = false
   readonly #startCount: number
+  /** The ends of faults that choose their own time, which is at the latest when the world is mended. */
+  readonly lingering = new Set<() => void>()
   readonly habits: Habits
   /** The fault that waits for its moment; null: none does. */
   ambush: Ambush | null = null
