@@ -22,17 +22,18 @@ export function rdkafkaPerformance(program: string): LoadGenerator {
     const { stdout, stderr } = await runner(program, args, { timeoutMs: LOAD_MS })
     return stdout + stderr
   }
+  /** Resolves to the seconds that it took. The exit code says nothing: it is 1 also where an event of its own is queued at the end. */
+  const deliver = async (more: readonly string[], load: Load, linger: string): Promise<number> => {
+    const mode = ['-P', '-q', '-a', '-1', '-s', String(load.recordBytes), ...more]
+    const said = await start(mode, load, [linger], outcomeOf)
+    const match = /(\d+) delivered \(offset -?\d+, (\d+) failed\) in (\d+)ms/.exec(said)
+    if (match === null || Number(match[1]) !== load.recordCount) throw new Error(`not all delivered: ${said}`)
+    return Number(match[3]) / 1000
+  }
   return {
     name: 'rdkafka_performance',
     async produce(load) {
-      const settings = ['linger.ms=5']
-      const mode = ['-P', '-q', '-a', '-1', '-s', String(load.recordBytes)]
-      // Its exit code is 1 also where an event of its own is in its queue at the end: what it has delivered counts.
-      const said = await start(mode, load, settings, outcomeOf)
-      const match = /(\d+) delivered \(offset -?\d+, (\d+) failed\) in (\d+)ms/.exec(said)
-      if (match === null || Number(match[1]) !== load.recordCount)
-        throw new Error(`not all delivered: ${said}`)
-      return Number(match[3]) / 1000
+      return await deliver([], load, 'linger.ms=5')
     },
     async consume(load) {
       const settings = ['auto.offset.reset=earliest']
@@ -43,20 +44,7 @@ export function rdkafkaPerformance(program: string): LoadGenerator {
     },
     async latencies(load, perSecond) {
       const file = join(tmpdir(), uniqueName('latencies'))
-      const mode = [
-        '-P',
-        '-q',
-        '-a',
-        '-1',
-        '-l',
-        '-A',
-        file,
-        '-r',
-        String(perSecond),
-        '-s',
-        String(load.recordBytes),
-      ]
-      await start(mode, load, ['linger.ms=0'])
+      await deliver(['-l', '-A', file, '-r', String(perSecond)], load, 'linger.ms=0')
       const text = await readFile(file, 'utf8')
       await rm(file)
       return text.split('\n').flatMap((line) => (/^\d+$/.test(line) ? [Number(line) / 1000] : []))
