@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs'
 import { constants, setPriority } from 'node:os'
 
 /**
- * Lets this process have a processor only where nobody else wants it (nice 19). On Linux each thread has a priority of its own, and those
+ * Gives this process the least share of a processor that others want (nice 19). On Linux each thread has a priority of its own, and those
  * that write files are there before any command begins.
  */
 export function yieldToOthers(): void {
