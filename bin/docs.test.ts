@@ -5,7 +5,7 @@ import { FakeIo } from '../test/support/fake-io.ts'
 import { buildProgram } from './program.ts'
 import { Wiring } from './wiring.ts'
 
-const text = readFileSync(new URL('../docs/cli.md', import.meta.url), 'utf8')
+const text = readFileSync(new URL('../docs/reference/cli.md', import.meta.url), 'utf8')
 
 function commands(command: Command, path: string[] = []): [path: string, command: Command][] {
   return command.commands.flatMap((child) => {
@@ -21,7 +21,7 @@ function sectionOf(path: string): string {
   return text.split(/^## /m).find((section) => section.startsWith(`${path}\n`)) ?? ''
 }
 
-describe('docs/cli.md', () => {
+describe('docs/reference/cli.md', () => {
   it('names every command in its table, in the order of the help, and no others', () => {
     const [table] = text.split(/^## /m)
     const named = [...table!.matchAll(/^\| \[`([^`]+)`\]\(#/gm)].map(([, path]) => path)

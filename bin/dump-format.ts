@@ -21,7 +21,7 @@ import type { DecodedRecord } from '../src/protocol/records.ts'
 import type { DumpedBatch } from '../src/storage/inspection/batch-dump.ts'
 import { printable } from './table.ts'
 
-/** The header of a batch by the names of docs/cli.md. */
+/** The header of a batch by the names of docs/reference/cli.md. */
 export function batchFields({ buffer, position, filePosition, isValid }: DumpedBatch): BatchFields {
   return {
     position: filePosition,

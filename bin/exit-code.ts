@@ -1,4 +1,4 @@
-/** The exit codes of the process; docs/cli.md lists them. */
+/** The exit codes of the process; docs/reference/cli.md lists them. */
 export const EXIT_OK = 0
 /** Exit code of what was tried and failed; stderr says why and what to do. */
 export const EXIT_FAILED = 1

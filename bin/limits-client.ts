@@ -9,7 +9,7 @@ import type { Io } from './io.ts'
 /** A limit as a broker shows it. */
 export type ShownLimit = Rule & { readonly counts: LimitCounts }
 
-/** The answer to a check; docs/limits.md explains it. */
+/** The answer to a check; docs/guides/rate-limiting.md explains it. */
 export interface CheckAnswer {
   readonly allowed: boolean
   /** null: no limit counts it. */

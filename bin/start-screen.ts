@@ -36,7 +36,7 @@ or with any Kafka client:
   kcat -b ${address} -L
   new Kafka({ brokers: ['${address}'] })  ${dim('// kafkajs')}
 
-${command} --help lists what else there is, docs/operations.md tells how to run it. Ctrl-C or SIGTERM stops it.
+${command} --help lists what else there is, docs/operations/running.md tells how to run it. Ctrl-C or SIGTERM stops it.
 `
 }
 

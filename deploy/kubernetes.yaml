@@ -1,4 +1,4 @@
-# Three brokers in Kubernetes: kubectl apply -k deploy. docs/deploy.md tells how to change it.
+# Three brokers in Kubernetes: kubectl apply -k deploy. docs/operations/deployment.md tells how to change it.
 apiVersion: v1
 kind: Service
 metadata:

@@ -7,7 +7,7 @@ import { joinedProgram } from './joined-program.ts'
 /**
  * Joins the compiled modules of the command line and of the library into a few files. Node resolves, reads and links each
  * module by itself, a few hundred of them at every start: joined, a broker answers about 100 ms earlier
- * (docs/adr/0007-one-file-to-start.md). The code stays readable, with its names and lines, and packages stay where they are.
+ * (docs/internals/adr/0007-one-file-to-start.md). The code stays readable, with its names and lines, and packages stay where they are.
  * Beside them goes what declares the library's types, and no more: this is what the package holds.
  *
  *     node dist/scripts/bundle.js

@@ -33,9 +33,9 @@ const steps: readonly Step[] = [
   look('tidy', 'node', 'dist/scripts/tidy.js'),
   look('format and lint', 'biome', 'check', '.'),
   look('codecs', 'node', 'dist/scripts/generate-codecs.js', '--check'),
-  look('docs/options.md', 'node', 'dist/scripts/generate-options.js', '--check'),
-  look('docs/protocol.md', 'node', 'dist/scripts/generate-protocol-doc.js', '--check'),
-  look('docs/openapi.json', 'node', 'dist/scripts/generate-openapi.js', '--check'),
+  look('docs/reference/configuration.md', 'node', 'dist/scripts/generate-options.js', '--check'),
+  look('docs/reference/protocol.md', 'node', 'dist/scripts/generate-protocol-doc.js', '--check'),
+  look('docs/reference/openapi.json', 'node', 'dist/scripts/generate-openapi.js', '--check'),
   look('types of the HTTP client', 'node', 'dist/scripts/generate-client.js', '--check'),
   build,
 ]

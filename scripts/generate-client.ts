@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { SchemaTypes } from './client/schema-types.ts'
 
 /**
- * Writes the types of the HTTP client from docs/openapi.json, in the form that openapi-fetch reads. `--check` writes nothing and fails on
+ * Writes the types of the HTTP client from docs/reference/openapi.json, in the form that openapi-fetch reads. `--check` writes nothing and fails on
  * a difference. (openapi-typescript, which makes the same, has no compiler to work with in TypeScript 7.)
  */
 
@@ -84,7 +84,7 @@ function source({ paths, components }: Description): string {
     })
     return `${JSON.stringify(path)}: {\n${methods.join('\n')}\n}`
   })
-  return `// Written by scripts/generate-client.ts from docs/openapi.json: \`npm run generate\`.
+  return `// Written by scripts/generate-client.ts from docs/reference/openapi.json: \`npm run generate\`.
 
 ${schemas.join('\n')}
 /** The paths of the HTTP listener, with what each takes and answers. */
@@ -106,10 +106,12 @@ function indented(text: string): string {
   return lines.join('\n')
 }
 
-const text = indented(source(JSON.parse(readFileSync(join('docs', 'openapi.json'), 'utf8')) as Description))
+const text = indented(
+  source(JSON.parse(readFileSync(join('docs', 'reference/openapi.json'), 'utf8')) as Description),
+)
 const present = existsSync(PATH) ? readFileSync(PATH, 'utf8') : ''
 if (present !== text && process.argv.includes('--check')) {
-  console.error(`${PATH} is not what docs/openapi.json says. Run \`npm run generate\`.`)
+  console.error(`${PATH} is not what docs/reference/openapi.json says. Run \`npm run generate\`.`)
   process.exitCode = 1
 } else if (present !== text) {
   mkdirSync(dirname(PATH), { recursive: true })

@@ -3,9 +3,9 @@ import { join } from 'node:path'
 import { SYSTEMS } from '../src/extensions/systems.ts'
 import { MemoryBroker } from '../test/support/memory-broker.ts'
 
-/** Writes docs/openapi.json as a broker serves it. `--check` writes nothing and fails on a difference. */
+/** Writes docs/reference/openapi.json as a broker serves it. `--check` writes nothing and fails on a difference. */
 
-const PATH = join('docs', 'openapi.json')
+const PATH = join('docs', 'reference/openapi.json')
 
 const broker = await MemoryBroker.hosting(...SYSTEMS)
 const document: unknown = await (await fetch(`${broker.httpUrl}/openapi.json`)).json()

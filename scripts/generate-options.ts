@@ -8,11 +8,11 @@ import { groupOptions } from '../src/broker/options/group-options.ts'
 import { topicOptions } from '../src/broker/options/topic-options.ts'
 
 /**
- * Writes docs/options.md from the declarations of src/broker/options. `--check` writes nothing and fails on a
+ * Writes docs/reference/configuration.md from the declarations of src/broker/options. `--check` writes nothing and fails on a
  * difference.
  */
 
-const PATH = join('docs', 'options.md')
+const PATH = join('docs', 'reference/configuration.md')
 
 const SECTIONS: readonly (readonly [title: string, intro: string, table: OptionTable])[] = [
   [

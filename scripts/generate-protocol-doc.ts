@@ -9,11 +9,11 @@ import { type AdvertisedApi, API_NAMES, API_TABLE, type ApiName } from '../src/p
 import { MemoryFileSystem } from '../src/storage/files/memory-file-system.ts'
 
 /**
- * Writes docs/protocol.md: the APIs and versions as a broker on a disk in memory advertises them, and the notes below.
+ * Writes docs/reference/protocol.md: the APIs and versions as a broker on a disk in memory advertises them, and the notes below.
  * `--check` writes nothing and fails on a difference. An API that is neither served nor explained is an error.
  */
 
-const PATH = join('docs', 'protocol.md')
+const PATH = join('docs', 'reference/protocol.md')
 
 const TOKENS = 'Without `delegation.token.secret.key`: DELEGATION_TOKEN_AUTH_DISABLED.'
 const RULES =

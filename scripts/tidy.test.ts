@@ -283,7 +283,7 @@ describe('names', () => {
 
 describe('rules', () => {
   const page = (rows: string): Record<string, string> => ({
-    'docs/rules.md': `| rule | what | test |\n| --- | --- | --- |\n${rows}`,
+    'docs/internals/rules.md': `| rule | what | test |\n| --- | --- | --- |\n${rows}`,
   })
 
   it('that a comment, a test or a scenario cites have a row, and the other way round', () => {
@@ -294,7 +294,7 @@ describe('rules', () => {
       'test/scenario/a.txt': '# F1: x\njoin F2\n',
     }
     expect(found(files)).toEqual([
-      'docs/rules.md 4 rule',
+      'docs/internals/rules.md 4 rule',
       'src/base/a.test.ts 1 rule',
       'src/base/a.ts 1 rule',
       'test/scenario/a.txt 1 rule',
@@ -305,7 +305,7 @@ describe('rules', () => {
     const tests = { 'src/a.test.ts': `it('D7: x', f)\n`, 'src/b.test.ts': '' }
     expect(found({ ...page('| D7 | keys | `src/a.test.ts` |\n'), ...tests })).toEqual([])
     expect(found({ ...page('| D7 | keys | `src/b.test.ts` |\n'), ...tests })).toEqual([
-      'docs/rules.md 3 rule',
+      'docs/internals/rules.md 3 rule',
     ])
   })
 })

@@ -19,7 +19,7 @@ interface AuditOptions {
   readonly refused?: boolean
 }
 
-/** A record of the audit log, as far as it is shown; docs/security.md tells all of it. */
+/** A record of the audit log, as far as it is shown; docs/operations/security.md tells all of it. */
 interface AuditRecord {
   readonly time: string
   readonly event: string

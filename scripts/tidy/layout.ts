@@ -164,7 +164,7 @@ export const TEST_SUPPORT = 'test/support/'
 /** The files that programs outside of the repository import. */
 export const ENTRIES = ['src/index.ts', 'src/consumer/consumer.ts', 'src/http-client/client.ts']
 
-/** The files for systems on the log, whether or not there is one that uses them now (docs/systems.md). */
+/** The files for systems on the log, whether or not there is one that uses them now (docs/internals/systems.md). */
 export const FOR_SYSTEMS = ['src/machine/system/packed-events.ts']
 
 /** Folders that are the outside world themselves: real clocks, processes and files are their job. */

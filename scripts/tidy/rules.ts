@@ -1,12 +1,12 @@
 import type { TextFile } from './prose.ts'
 import { type Finding, lineOf, type SourceFile } from './source-file.ts'
 
-const PAGE = 'docs/rules.md'
+const PAGE = 'docs/internals/rules.md'
 const RULE = /\b[A-H]\d{1,2}\b/g
 const ROW = /^\| ([A-H]\d{1,2}) +\|(.*)$/gm
 
 /**
- * Checks the rules that comments and tests cite by a short name: they have a row in docs/rules.md, each row is cited, and
+ * Checks the rules that comments and tests cite by a short name: they have a row in docs/internals/rules.md, each row is cited, and
  * the tests that it names cite it.
  */
 export function checkRules(files: readonly TextFile[], sources: readonly SourceFile[]): Finding[] {

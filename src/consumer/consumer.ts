@@ -56,7 +56,7 @@ const ROOMY = { 'max.message.bytes': String(16 * 1024 * 1024) }
 
 /**
  * A consumer in a group that tries again what fails, and keeps what fails for good in a dead-letter topic. What a record needs is done at
- * least once: its offset is committed when it was handled, or is on the disk in one of these topics. See docs/dead-letters.md.
+ * least once: its offset is committed when it was handled, or is on the disk in one of these topics. See docs/guides/dead-letters.md.
  */
 export class Consumer {
   readonly #client: GroupClient

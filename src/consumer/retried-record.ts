@@ -24,7 +24,7 @@ const RETRY_REASON = 'retry.reason'
 /** Stands before the names of headers that the record had itself and that mean something else on the way. */
 const KEPT = 'retry.kept.'
 const OWN_PREFIX = 'retry.'
-/** The headers of a delivery by the broker (docs/delayed.md): before it and after it. */
+/** The headers of a delivery by the broker (docs/guides/delayed-records.md): before it and after it. */
 const DELIVERY = new Set([
   DELIVER_AT,
   DELIVER_AFTER,

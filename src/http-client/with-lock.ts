@@ -9,7 +9,7 @@ export interface ClientTime {
   setTimer(delayMs: number, callback: () => void): { cancel(): void }
 }
 
-/** The fields of a request for a lock, as docs/locks.md has them. Without `wait_ms` it waits for as long as it takes. */
+/** The fields of a request for a lock, as docs/guides/locks.md has them. Without `wait_ms` it waits for as long as it takes. */
 export type LockOptions = Paths['/v1/locks/{name}']['put']['requestBody']['content']['application/json'] & {
   /** Ends the waiting. */
   readonly signal?: AbortSignal

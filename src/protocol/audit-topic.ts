@@ -1,2 +1,2 @@
-/** The internal topic that tells who did what, for whoever may read it; see docs/security.md. */
+/** The internal topic that tells who did what, for whoever may read it; see docs/operations/security.md. */
 export const AUDIT_TOPIC = '__audit'

@@ -140,7 +140,7 @@ it('a schedule ends at once for what no waiting heals', async () => {
   await other.stop()
 }, 30_000)
 
-it('a user who may do what docs/backup.md says takes backups, and another one does not', async () => {
+it('a user who may do what docs/operations/backup.md says takes backups, and another one does not', async () => {
   const security = testDirectory()
   const broker = await startSecureBroker(security, { 'http.listener': 'localhost:0' })
   const sayAs = (config: string, words: string) => sayTo(broker.port, `${words} --command-config ${config}`)
@@ -153,7 +153,7 @@ it('a user who may do what docs/backup.md says takes backups, and another one do
       `${files}/client.properties`,
       `backup create ${files}/place --http ${http} --bootstrap localhost:${broker.port}`,
     )
-  const commands = readFileSync(new URL('../../docs/backup.md', import.meta.url), 'utf8')
+  const commands = readFileSync(new URL('../../docs/operations/backup.md', import.meta.url), 'utf8')
   const rules = [...commands.matchAll(/^millrace (acl add User:backup .*)$/gm)].map(([, words]) => words!)
   expect(rules).toHaveLength(2)
   await admin(`user add backup --files ${files}`)

@@ -6,7 +6,7 @@ import { outcomeOf } from '../support/child.ts'
 import { MemoryBroker } from '../support/memory-broker.ts'
 import { packageRoot } from '../support/package-root.ts'
 
-const text = readFileSync(join(packageRoot, 'docs/http.md'), 'utf8')
+const text = readFileSync(join(packageRoot, 'docs/guides/http-api.md'), 'utf8')
 const blocks = [...text.matchAll(/^```console\n(.*?)^```/gms)].map(([, block]) => block!)
 const steps = blocks.flatMap((block) =>
   block
@@ -25,7 +25,7 @@ beforeAll(async () => {
 })
 afterAll(() => broker.stop())
 
-it.runIf(hasCurl)('the commands of docs/http.md answer what the page shows', async () => {
+it.runIf(hasCurl)('the commands of docs/guides/http-api.md answer what the page shows', async () => {
   expect(steps.length).toBeGreaterThan(5)
   for (const { command, answer } of steps) {
     const { stdout } = await outcomeOf('sh', ['-c', command.replace('http://127.0.0.1:9644', broker.httpUrl)])

@@ -4,8 +4,8 @@ import { locks } from '../../src/extensions/locks/system.ts'
 import { MemoryBroker } from '../support/memory-broker.ts'
 import { expectShownAnswers } from '../support/shown-commands.ts'
 
-it('the commands of docs/locks.md answer what the page shows', async () => {
+it('the commands of docs/guides/locks.md answer what the page shows', async () => {
   const broker = await MemoryBroker.hosting(locks.another(), counters.another())
-  await expectShownAnswers('locks.md', broker)
+  await expectShownAnswers('guides/locks.md', broker)
   await broker.stop()
 })

@@ -29,11 +29,11 @@ interface Dashboard {
 }
 
 const read = (name: string): string => readFileSync(new URL(`../../docs/${name}`, import.meta.url), 'utf8')
-const { groups } = parse(read('prometheus-alerts.yml')) as {
+const { groups } = parse(read('operations/prometheus-alerts.yml')) as {
   readonly groups: readonly { readonly name: string; readonly rules: readonly Rule[] }[]
 }
 const rules = groups.flatMap((group) => group.rules)
-const dashboard = JSON.parse(read('grafana-dashboard.json')) as Dashboard
+const dashboard = JSON.parse(read('operations/grafana-dashboard.json')) as Dashboard
 const panels = dashboard.panels.filter(({ type }) => type !== 'row')
 
 /** Fills in the variables of a query as Grafana does. */
@@ -64,7 +64,7 @@ function check(expr: string): QueryReport {
   return report
 }
 
-describe('docs/prometheus-alerts.yml', () => {
+describe('docs/operations/prometheus-alerts.yml', () => {
   it.each(rules.map((rule) => [rule.alert, rule] as const))('%s asks for what there is', (_name, rule) => {
     check(rule.expr)
     expect(rule.alert).toMatch(/^Millrace[A-Z]\w+$/)
@@ -87,8 +87,8 @@ describe('docs/prometheus-alerts.yml', () => {
     },
   )
 
-  it('is told of in docs/metrics.md, rule by rule', () => {
-    const told = [...read('metrics.md').matchAll(/`(Millrace[A-Z]\w+)`/g)].map(([, name]) => name)
+  it('is told of in docs/reference/metrics.md, rule by rule', () => {
+    const told = [...read('reference/metrics.md').matchAll(/`(Millrace[A-Z]\w+)`/g)].map(([, name]) => name)
     expect(told.sort()).toEqual(rules.map(({ alert }) => alert).sort())
   })
 
@@ -97,7 +97,7 @@ describe('docs/prometheus-alerts.yml', () => {
   })
 })
 
-describe('docs/grafana-dashboard.json', () => {
+describe('docs/operations/grafana-dashboard.json', () => {
   it.each(panels.map((panel) => [panel.title, panel] as const))(
     '%s asks for what there is',
     (_title, panel) => {

@@ -162,7 +162,7 @@ describe('metrics', () => {
     expect(await produced(other)).toBeUndefined()
   })
 
-  it('are all in docs/metrics.md, with type, labels and meaning', async () => {
+  it('are all in docs/reference/metrics.md, with type, labels and meaning', async () => {
     const broker = await MemoryBroker.hosting(...SYSTEMS)
     brokers.push(broker)
     const families = broker.broker.metrics!.families
@@ -185,7 +185,7 @@ describe('metrics', () => {
 
 /** The rows of its tables: name, type, labels, meaning. */
 function documented(): string[][] {
-  const text = readFileSync(new URL('../../docs/metrics.md', import.meta.url), 'utf8')
+  const text = readFileSync(new URL('../../docs/reference/metrics.md', import.meta.url), 'utf8')
   const rows = text.split('\n').filter((line) => line.startsWith('| `'))
   const cells = rows.map((row) =>
     row

@@ -5,7 +5,7 @@ import type { System } from '../../src/machine/system/system.ts'
 import { MemoryBroker } from '../support/memory-broker.ts'
 import { packageRoot } from '../support/package-root.ts'
 
-const text = readFileSync(join(packageRoot, 'docs/systems.md'), 'utf8')
+const text = readFileSync(join(packageRoot, 'docs/internals/systems.md'), 'utf8')
 // As deep as src/extensions/NAME, so that its imports lead to the same files.
 const directory = mkdtempSync(join(packageRoot, 'test/example-'))
 for (const [, name, code] of text.matchAll(/^```ts file=(\S+)\n(.*?)^```/gms))
@@ -18,7 +18,7 @@ await import(join(directory, 'machine-test.ts'))
 
 afterAll(() => rmSync(directory, { recursive: true }))
 
-it('the example of docs/systems.md counts votes, also over a restart', async () => {
+it('the example of docs/internals/systems.md counts votes, also over a restart', async () => {
   const path = join(directory, 'system.ts')
   const { votes } = (await import(path)) as { votes: System }
   const broker = await MemoryBroker.hosting(votes)

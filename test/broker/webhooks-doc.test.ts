@@ -11,7 +11,7 @@ beforeEach(async () => {
 })
 afterEach(() => broker.stop())
 
-it('gives what docs/webhooks.md shows', async () => {
+it('gives what docs/guides/webhooks.md shows', async () => {
   const [receiverPort = 0] = await freePorts(1)
-  await expectShownAnswers('webhooks.md', { port: broker.port, httpUrl: broker.httpUrl, receiverPort })
+  await expectShownAnswers('guides/webhooks.md', { port: broker.port, httpUrl: broker.httpUrl, receiverPort })
 })

@@ -5,7 +5,7 @@ import { run } from '../support/child.ts'
 import { packageRoot } from '../support/package-root.ts'
 import { testDirectory } from '../support/test-directory.ts'
 
-const text = readFileSync(join(packageRoot, 'docs/embedded.md'), 'utf8')
+const text = readFileSync(join(packageRoot, 'docs/guides/embedded.md'), 'utf8')
 // Inside the package, so that its name means itself.
 const directory = testDirectory(join(packageRoot, 'dist'))
 for (const [, name, code] of text.matchAll(/^```js file=(\S+)\n(.*?)^```/gms))
@@ -14,7 +14,7 @@ for (const [, name, code] of text.matchAll(/^```js file=(\S+)\n(.*?)^```/gms))
 // Not this project's own.
 writeFileSync(join(directory, 'vitest.config.js'), "export default { test: { include: ['*.test.js'] } }\n")
 
-test('the fixture for vitest does what docs/embedded.md says', async () => {
+test('the fixture for vitest does what docs/guides/embedded.md says', async () => {
   const vitest = join(packageRoot, 'node_modules/vitest/vitest.mjs')
   const { stdout } = await run(process.execPath, [
     vitest,
@@ -29,7 +29,7 @@ test('the fixture for vitest does what docs/embedded.md says', async () => {
   expect(JSON.parse(stdout)).toMatchObject({ numPassedTests: 1, numFailedTests: 0 })
 })
 
-test('the fixture for node:test does what docs/embedded.md says, and its process ends by itself', async () => {
+test('the fixture for node:test does what docs/guides/embedded.md says, and its process ends by itself', async () => {
   const { stdout } = await run(process.execPath, [
     '--test',
     '--test-reporter=tap',

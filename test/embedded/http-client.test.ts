@@ -15,8 +15,8 @@ test('the client is one file that a page can load as it is', () => {
 })
 
 test.each([
-  ['http.md', rateLimiter],
-  ['locks.md', locks],
+  ['guides/http-api.md', rateLimiter],
+  ['guides/locks.md', locks],
 ])('the program of docs/%s prints what the page says', async (page, system) => {
   const text = readFileSync(join(packageRoot, 'docs', page), 'utf8')
   const [, code, told] = /^```js file=\S+\n(.*?)^```\n\nIt prints (.*?)\.\s/ms.exec(text)!

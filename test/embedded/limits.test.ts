@@ -68,8 +68,8 @@ it.each(['leased', 'eventual'])(
   },
 )
 
-it('the program of docs/limits.md asks a broker, and ends by itself', async () => {
-  const text = readFileSync(join(packageRoot, 'docs/limits.md'), 'utf8')
+it('the program of docs/guides/rate-limiting.md asks a broker, and ends by itself', async () => {
+  const text = readFileSync(join(packageRoot, 'docs/guides/rate-limiting.md'), 'utf8')
   const [, name, code] = /^```js file=(\S+)\n(.*?)^```/ms.exec(text)!
   const broker = await Broker.start({ settings: { 'http.listener': '127.0.0.1:0' } })
   const url = broker.httpUrl!

@@ -12,7 +12,13 @@ beforeAll(async () => {
 })
 afterAll(() => cluster.close())
 
-const PAGES = ['limits.md', 'counters.md', 'locks.md', 'dead-letters.md', 'webhooks.md']
+const PAGES = [
+  'guides/rate-limiting.md',
+  'guides/counters.md',
+  'guides/locks.md',
+  'guides/dead-letters.md',
+  'guides/webhooks.md',
+]
 it.each(PAGES)('three brokers answer what docs/%s shows', async (page) => {
   expect(cluster.brokers).toHaveLength(3)
   const { port, httpUrl } = cluster.brokers[1]!

@@ -43,7 +43,7 @@ async function ask(broker: MemoryBroker, line: string): Promise<string> {
   return io.outText
 }
 
-it.each(['security.md', 'access.md'])(
+it.each(['operations/security.md', 'operations/access-control.md'])(
   'docs/%s holds for three brokers, whichever is asked, and all know the same at once',
   async (page) => {
     const commands = commandsOf(page)

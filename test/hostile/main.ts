@@ -27,7 +27,7 @@ if (values.help) {
   console.log(`npm run hostile -- [--seconds 5] [--rounds 3] [--only TEXT] [--write]
 
 Measures a well-behaved client beside each abuse. Of the rounds of each the median counts. --only takes the abuses whose
-name has the text; --write puts the table into docs/reliability.md.`)
+name has the text; --write puts the table into docs/internals/test-harnesses.md.`)
   process.exit(0)
 }
 
@@ -121,10 +121,11 @@ for (const abuse of ABUSES.filter(({ name }) => name.includes(values.only))) {
 }
 console.log(`\n${[HEAD, ...rows].join('\n')}`)
 if (values.write) {
-  const path = join(packageRoot, 'docs/reliability.md')
+  const path = join(packageRoot, 'docs/internals/test-harnesses.md')
   const text = await readFile(path, 'utf8')
   const [before, after] = [text.indexOf(BEGIN), text.indexOf(END)]
-  if (before < 0 || after < before) throw new Error('docs/reliability.md has no place for the table')
+  if (before < 0 || after < before)
+    throw new Error('docs/internals/test-harnesses.md has no place for the table')
   const table = `${BEGIN}\n\n${[HEAD, ...rows].join('\n')}\n\n`
   await writeFile(path, text.slice(0, before) + table + text.slice(after))
 }

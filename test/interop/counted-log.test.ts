@@ -16,12 +16,12 @@ const LOG = ['ann /', 'bob /', 'ann /a,b'].map((line) => {
 })
 
 it.skipIf(kcat.missing)(
-  'the log of a web server is counted by the commands of docs/counters.md',
+  'the log of a web server is counted by the commands of docs/guides/counters.md',
   async () => {
     const broker = await MemoryBroker.hosting(counters.another())
     const directory = testDirectory()
     await writeFile(join(directory, 'access.log'), LOG.join(''))
-    const [, section] = readFileSync(join(packageRoot, 'docs/counters.md'), 'utf8').split(
+    const [, section] = readFileSync(join(packageRoot, 'docs/guides/counters.md'), 'utf8').split(
       '### The log of a web',
     )
     const blocks = [...section!.matchAll(/^```sh\n(.*?)^```/gms)].slice(0, 2)

@@ -105,7 +105,7 @@ it.skipIf(kcat.missing)(
   },
 )
 
-/** Has a program write two records with each of its codecs, and compares what arrives with what docs/delayed.md promises. */
+/** Has a program write two records with each of its codecs, and compares what arrives with what docs/guides/delayed-records.md promises. */
 async function expectArrivalOf(program: string, python: string | null, ...more: string[]): Promise<void> {
   const { topic, room } = await newTopics()
   const writtenMs = Date.now()

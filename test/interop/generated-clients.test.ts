@@ -31,9 +31,9 @@ const FACTS = {
   read: ['ann', 'hello', 'en', true, null, '/wA=', '{"says":"hello"}'],
 }
 
-/** The command by which docs/http.md makes a client, with the version of the generator. */
+/** The command by which docs/guides/http-api.md makes a client, with the version of the generator. */
 function shownCommand(language: string): { readonly version: string; readonly args: readonly string[] } {
-  const page = readFileSync(join(packageRoot, 'docs/http.md'), 'utf8').replaceAll('\\\n', '')
+  const page = readFileSync(join(packageRoot, 'docs/guides/http-api.md'), 'utf8').replaceAll('\\\n', '')
   const command = /^java -jar openapi-generator-cli-([\d.]+)\.jar (generate .*)$/gm
   const shown = [...page.matchAll(command)].find(([line]) => line.includes(` -g ${language} `))
   return { version: shown![1]!, args: shown![2]!.split(/ +/) }

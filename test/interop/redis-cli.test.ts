@@ -31,8 +31,8 @@ describe.skipIf(redisCli.missing)(redisCli.title, () => {
     expect(await say([protocol, 'CL.THROTTLE', `ann${protocol}`, '15', '30', '60'])).toBe('0\n16\n15\n-1\n2')
   })
 
-  it('answers what docs/resp.md shows', async () => {
-    const text = readFileSync(join(packageRoot, 'docs/resp.md'), 'utf8')
+  it('answers what docs/guides/redis-clients.md shows', async () => {
+    const text = readFileSync(join(packageRoot, 'docs/guides/redis-clients.md'), 'utf8')
     const shown = [...text.matchAll(/^```console\n(.*?)^```/gms)].flatMap(([, lines]) =>
       lines!.split('$ ').slice(1),
     )

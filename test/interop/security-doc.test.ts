@@ -12,7 +12,7 @@ import { packageRoot } from '../support/package-root.ts'
 import { startSecureBroker } from '../support/secure-broker.ts'
 import { testDirectory } from '../support/test-directory.ts'
 
-const page = readFileSync(join(packageRoot, 'docs/security.md'), 'utf8')
+const page = readFileSync(join(packageRoot, 'docs/operations/security.md'), 'utf8')
 const MORE = {
   'http.listener': 'localhost:0',
   'resp.listener': 'localhost:0',
@@ -82,7 +82,7 @@ function kindsOf(lines: readonly string[]): Set<string> {
 }
 
 it.skipIf(programs.some(({ missing }) => missing))(
-  `docs/security.md shows what works, with ${programs.map(({ title }) => title).join(', ')}`,
+  `docs/operations/security.md shows what works, with ${programs.map(({ title }) => title).join(', ')}`,
   { timeout: 120_000 },
   async () => {
     const blocks = [...page.matchAll(/^```console\n(.*?)^```/gms)].map(([, lines]) => lines!)

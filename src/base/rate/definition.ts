@@ -18,7 +18,7 @@ export const ALGORITHMS = [
 ] as const
 type Algorithm = (typeof ALGORITHMS)[number]
 
-/** A limit as a user describes it; see docs/limits.md. */
+/** A limit as a user describes it; see docs/guides/rate-limiting.md. */
 export interface LimitDefinition {
   /** `token_bucket` if not said. */
   readonly algorithm?: Algorithm

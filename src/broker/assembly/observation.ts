@@ -232,7 +232,11 @@ function metricsRoute(metrics: Metrics, delay: LoopDelay): HttpRoute {
     operation: 'getMetrics',
     summary: 'Metrics in the text format of Prometheus',
     answers: {
-      200: { type: 'string', contentMediaType: 'text/plain', description: 'All of docs/metrics.md.' },
+      200: {
+        type: 'string',
+        contentMediaType: 'text/plain',
+        description: 'All of docs/reference/metrics.md.',
+      },
     },
     async handle() {
       delay.start()

@@ -43,7 +43,7 @@ interface CutPartition extends NamedPartition {
 
 /**
  * A consistent moment of a whole cluster: what is in it is as if all brokers had lost their power at once. If a record is in it, so is all
- * whose acknowledgement somebody may have known who wrote it (docs/adr/0028).
+ * whose acknowledgement somebody may have known who wrote it (docs/internals/adr/0028).
  */
 interface Cut {
   readonly clusterId: string

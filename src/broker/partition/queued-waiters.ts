@@ -7,7 +7,7 @@ import type { OffsetWaiters } from './waiters.ts'
  * The batches stay queued, and may be written when there is room, so nobody is promised that they are stored or that they
  * are not. Nobody waits for it either: later answers on the same connection would wait behind. A repetition is refused
  * while the disk is full; after that it finds its original, where the producer is idempotent
- * (docs/adr/0008-a-disk-that-hangs.md).
+ * (docs/internals/adr/0008-a-disk-that-hangs.md).
  */
 export function refuseQueued(log: Log, all: readonly OffsetWaiters[]): void {
   // What is written can still be synced.

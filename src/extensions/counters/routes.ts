@@ -21,7 +21,7 @@ import {
 } from './shapes.ts'
 import { watchCounter } from './watch-counter.ts'
 
-/** The HTTP routes of counters; see docs/counters.md. */
+/** The HTTP routes of counters; see docs/guides/counters.md. */
 export function counterRoutes(
   port: RoutePort<CounterCommand, CounterReply, CounterQuery>,
 ): readonly HttpRoute[] {

@@ -12,7 +12,7 @@ import { roomKey } from './waiting-digest.ts'
 type DelayedPort = RoutePort<CancelCommand, DelayedReply, WaitingQuery>
 type WaitingPart = Extract<DelayedReply, { readonly count: number }>
 
-/** The HTTP routes of delayed records; see docs/delayed.md. */
+/** The HTTP routes of delayed records; see docs/guides/delayed-records.md. */
 export function delayedRoutes(port: DelayedPort): readonly HttpRoute[] {
   return [
     {

@@ -7,7 +7,7 @@ import { type CancelCommand, DelayedMachine, type DelayedReply, type WaitingQuer
 import { delayedRoutes } from './routes.ts'
 import { roomKey, WaitingDigest } from './waiting-digest.ts'
 
-/** Delayed records: what is in a topic with `delayed.target` is delivered there in its time. See docs/delayed.md. */
+/** Delayed records: what is in a topic with `delayed.target` is delivered there in its time. See docs/guides/delayed-records.md. */
 export const delayed = defineSystem<CancelCommand, DelayedEvent, DelayedReply, WaitingQuery>({
   name: 'delayed',
   partitionCount: MACHINE_COUNT,

@@ -16,7 +16,7 @@ const FULL = respError('OOM there is no room for more locks')
 
 const REFUSALS = respRefusals('locks', 'there are too many requests for locks', 'done')
 
-/** Locks for clients of Redis, which do not wait for them; see docs/resp.md. */
+/** Locks for clients of Redis, which do not wait for them; see docs/guides/redis-clients.md. */
 export function lockCommands(locks: Locks): readonly RespCommand[] {
   /** Has a change of a lock that is held decided, and answers 1, or 0 where it is not held by that token. */
   const changeHeld = async (call: RespCall, kind: 'renew' | 'release'): Promise<RespLine | number> => {

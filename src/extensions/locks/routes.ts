@@ -24,7 +24,7 @@ const OF_ALL = { group: 'Locks', audience: 'anyone' } as const
 const USING = { operation: 'write', type: 'lock', by: 'name' } as const
 const LOOKING = { operation: 'describe', type: 'lock', by: 'name' } as const
 
-/** The HTTP routes of locks; see docs/locks.md. */
+/** The HTTP routes of locks; see docs/guides/locks.md. */
 export function lockRoutes(locks: Locks): readonly HttpRoute[] {
   const ofOne = { path: '/v1/locks/:name', parameters: LOCK_PARAMETERS, needs: USING, ...OF_ALL } as const
   return [

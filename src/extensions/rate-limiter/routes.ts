@@ -13,7 +13,7 @@ import { watchRoute } from './watch-route.ts'
 
 type Port = RoutePort<LimiterCommand, LimiterReply>
 
-/** The HTTP routes of the limiter; see docs/limits.md. */
+/** The HTTP routes of the limiter; see docs/guides/rate-limiting.md. */
 export function limiterRoutes(port: Port, limits: LocalLimits): readonly HttpRoute[] {
   const ofOne = { path: '/v1/limits/:name', parameters: NAME_PARAMETER, ...OF_ALL }
   return [

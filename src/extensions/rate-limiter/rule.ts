@@ -11,7 +11,7 @@ import {
 } from '../../base/rate/definition.ts'
 import type { Meter } from '../../base/rate/meter.ts'
 
-/** A limit with a name, and whom it concerns; see docs/limits.md. */
+/** A limit with a name, and whom it concerns; see docs/guides/rate-limiting.md. */
 export interface Rule extends LimitDefinition {
   readonly name: string
   /** Descriptors that it counts, by key: texts in which `*` stands for anything. Each text that a `*` stands for is counted apart. */

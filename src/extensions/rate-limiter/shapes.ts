@@ -123,7 +123,7 @@ const RULE_MEMBERS: Readonly<Record<string, JsonSchema>> = {
 export const RULE: JsonSchema = {
   ...exactObject(RULE_MEMBERS, ['limit']),
   title: 'LimitDefinition',
-  description: 'A limit; docs/limits.md tells more.',
+  description: 'A limit; docs/guides/rate-limiting.md tells more.',
 }
 
 /** The limit as it was given. */

@@ -55,7 +55,7 @@ export const OF_ONE = {
 /** A route that only shows. */
 const SHOWN = { ...OF_ONE, needs: { operation: 'describe', type: 'schedule', by: 'id' } } as const
 
-/** The HTTP routes of schedules; see docs/scheduler.md. */
+/** The HTTP routes of schedules; see docs/guides/scheduling.md. */
 export function schedulerRoutes(schedules: Schedules): readonly HttpRoute[] {
   return [
     {

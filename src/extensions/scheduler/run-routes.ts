@@ -17,7 +17,7 @@ import { BACKFILL, BACKFILLED, RUNS, RUNS_QUERY } from './shapes.ts'
 /** The most runs of one backfill. */
 const BACKFILL_MAX = 10_000
 
-/** The HTTP routes of runs; see docs/scheduler.md. */
+/** The HTTP routes of runs; see docs/guides/scheduling.md. */
 export function runRoutes(schedules: Schedules): readonly HttpRoute[] {
   return [
     {

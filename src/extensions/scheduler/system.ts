@@ -10,7 +10,7 @@ import { SCHEDULER_METRICS } from './scheduler-metrics.ts'
 import { Schedules } from './schedules.ts'
 import { workRoutes } from './work/work-routes.ts'
 
-/** The scheduler: what runs when is in one partition. See docs/scheduler.md. */
+/** The scheduler: what runs when is in one partition. See docs/guides/scheduling.md. */
 export const scheduler = defineSystem<SchedulerCommand, SchedulerEvent, SchedulerReply, SchedulerQuery>({
   name: 'scheduler',
   partitionCount: 1,

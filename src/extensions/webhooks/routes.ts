@@ -30,7 +30,7 @@ export const OF_ONE = {
   needs: { operation: 'alter', type: 'webhook', by: 'id' },
 } as const
 
-/** The HTTP routes by which webhooks are made, shown and changed; see docs/webhooks.md. */
+/** The HTTP routes by which webhooks are made, shown and changed; see docs/guides/webhooks.md. */
 export function webhookRoutes(webhooks: Webhooks): readonly HttpRoute[] {
   return [
     {

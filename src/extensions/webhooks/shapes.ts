@@ -34,7 +34,7 @@ const RATE: JsonSchema = {
       algorithm: {
         type: 'string',
         enum: ALGORITHMS.filter((name) => name !== 'concurrency'),
-        description: 'As docs/limits.md tells of them; `token_bucket` if not said.',
+        description: 'As docs/guides/rate-limiting.md tells of them; `token_bucket` if not said.',
       },
       burst: { type: 'integer', minimum: 1, description: 'The most that go out at once.' },
       zone: { type: 'string', description: 'The time zone of a window such as `day`.' },

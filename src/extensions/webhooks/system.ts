@@ -10,7 +10,7 @@ import type { WebhookCommand, WebhookEvent, WebhookQuery, WebhookReply } from '.
 import { WEBHOOK_METRICS } from './webhook-metrics.ts'
 import { MACHINE_COUNT, Webhooks } from './webhooks.ts'
 
-/** Webhooks: what is in topics is delivered to the outside. See docs/webhooks.md. */
+/** Webhooks: what is in topics is delivered to the outside. See docs/guides/webhooks.md. */
 export const webhooks = defineSystem<
   WebhookCommand,
   WebhookEvent,

@@ -1,4 +1,4 @@
-// Written by scripts/generate-client.ts from docs/openapi.json: `npm run generate`.
+// Written by scripts/generate-client.ts from docs/reference/openapi.json: `npm run generate`.
 
 /** It is so. */
 export type Liveness = {
@@ -375,7 +375,7 @@ export type LimitList = {
   "limits": (CountedLimit)[]
 }
 
-/** A limit; docs/limits.md tells more. */
+/** A limit; docs/guides/rate-limiting.md tells more. */
 export type LimitDefinition = {
   /** The name, as in the path. */
   "name"?: string
@@ -1306,7 +1306,7 @@ export type WebhookRate = {
   "limit": number
   /** A length such as `1s` or `1m`. */
   "window": string
-  /** As docs/limits.md tells of them; `token_bucket` if not said. */
+  /** As docs/guides/rate-limiting.md tells of them; `token_bucket` if not said. */
   "algorithm"?: "token_bucket" | "gcra" | "fixed_window" | "sliding_log" | "sliding_counter"
   /** The most that go out at once. */
   "burst"?: number

@@ -4,7 +4,7 @@ export interface SystemMetric {
   readonly name: string
   readonly type: 'counter' | 'gauge'
   readonly labels: readonly string[]
-  /** The description, one sentence; docs/metrics.md says the same. */
+  /** The description, one sentence; docs/reference/metrics.md says the same. */
   readonly help: string
 }
 

@@ -18,7 +18,7 @@ const RECOUNT_MAX = 100_000
 /** The most names that a page has. */
 const PAGE_MAX = 1_000
 
-/** The HTTP route that counts the counters of a namespace again; see docs/counters.md. */
+/** The HTTP route that counts the counters of a namespace again; see docs/guides/counters.md. */
 export function recountRoute(port: Port): HttpRoute {
   // It reads whole topics: one at a time is enough.
   let running: HttpRequest | null = null

@@ -38,7 +38,7 @@ const NAMESPACES: JsonSchema = {
   description: 'A page of namespaces, those with settings and no counters too.',
 }
 
-/** The HTTP route that lists the namespaces of counters; see docs/counters.md. */
+/** The HTTP route that lists the namespaces of counters; see docs/guides/counters.md. */
 export function namespacesRoute(port: RoutePort<CounterCommand, CounterReply, CounterQuery>): HttpRoute {
   const counters = new Counters(port)
   return {

@@ -27,7 +27,7 @@ const FIELDS: Fields<'origin' | keyof Part> = {
   down: AMOUNT,
 }
 
-/** The HTTP routes by which clusters count together; see docs/counters.md. */
+/** The HTTP routes by which clusters count together; see docs/guides/counters.md. */
 export function partsRoutes(port: Port): readonly HttpRoute[] {
   const counters = new Counters(port)
   const route = { path: '/v1/counters/:namespace/:name/parts', parameters: COUNTER_PARAMETERS, ...OF_EVERY }

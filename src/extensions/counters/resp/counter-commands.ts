@@ -14,7 +14,7 @@ const READING = rightsOnKeys('read')
 const WRITING = rightsOnKeys('write', 0, 1)
 const BELOW_ALL = respError('ERR decrement would overflow')
 
-/** Redis' commands for numbers, for keys that end and for different elements, on counters; see docs/resp.md. */
+/** Redis' commands for numbers, for keys that end and for different elements, on counters; see docs/guides/redis-clients.md. */
 export function counterCommands(port: CounterPort): readonly RespCommand[] {
   const counters = new AskedCounters(port)
   const addition = (

@@ -10,7 +10,7 @@ const TOO_LONG = respError("ERR invalid expire time in 'expire' command")
 const ENDLESS = -1
 const NOT_THERE = -2
 
-/** Redis' commands for keys that end by themselves, on counters; see docs/resp.md. */
+/** Redis' commands for keys that end by themselves, on counters; see docs/guides/redis-clients.md. */
 export function lifetimeCommands(counters: AskedCounters): readonly RespCommand[] {
   return [
     {

@@ -9,7 +9,7 @@ import { type NamedCounter, rightsOnKeys } from './counter-key.ts'
 /** Of the first key. */
 const WRITING = rightsOnKeys('write', 0, 1)
 
-/** Redis' commands for HyperLogLogs, on what counters know of different elements; see docs/resp.md. */
+/** Redis' commands for HyperLogLogs, on what counters know of different elements; see docs/guides/redis-clients.md. */
 export function uniqueCommands(counters: AskedCounters, unions: Unions): readonly RespCommand[] {
   return [
     {

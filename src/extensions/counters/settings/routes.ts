@@ -16,7 +16,7 @@ type Kept = Extract<SettingsReply, { revision: number }>
 /** The machine that decides about settings, before all others keep them. */
 const FIRST = MACHINE_KEYS[0]!
 
-/** The HTTP routes of the settings that a namespace has; see docs/counters.md. */
+/** The HTTP routes of the settings that a namespace has; see docs/guides/counters.md. */
 export function settingsRoutes(port: Port): readonly HttpRoute[] {
   const route = {
     path: '/v1/counter-namespaces/:namespace',

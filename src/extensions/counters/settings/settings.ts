@@ -1,6 +1,6 @@
 import { type Fields, fieldProblem, LIMIT_FIELDS, lengthMs } from '../../../base/rate/definition.ts'
 
-/** The settings of a namespace of counters, as a user gives them; see docs/counters.md. */
+/** The settings of a namespace of counters, as a user gives them; see docs/guides/counters.md. */
 export interface Settings {
   /** Whether sums by time are kept of all its counters. */
   readonly windows?: boolean

@@ -41,7 +41,7 @@ interface Window {
   readonly sinceS: number
 }
 
-/** The HTTP routes of what counters know beside their sums; see docs/counters.md. */
+/** The HTTP routes of what counters know beside their sums; see docs/guides/counters.md. */
 export function sketchRoutes(port: Port): readonly HttpRoute[] {
   const counters = new Counters(port)
   const unions = new Unions(port)

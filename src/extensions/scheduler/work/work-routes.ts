@@ -26,7 +26,7 @@ const OF_RUN = {
   parameters: RUN_PARAMETERS,
 } as const
 
-/** The HTTP routes of workers, who may be on any machine; see docs/scheduler.md. */
+/** The HTTP routes of workers, who may be on any machine; see docs/guides/scheduling.md. */
 export function workRoutes(schedules: Schedules): readonly HttpRoute[] {
   return [
     {
