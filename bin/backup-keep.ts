@@ -17,12 +17,12 @@ export interface KeepOptions {
 /** Adds them to a command. */
 export function withKeepOptions(command: Command): Command {
   return command
-    .option('--keep-last <number>', 'keep the last so many backups', parseCount)
-    .option('--keep-within <length>', 'keep all that are younger, such as 2d', parseLength)
-    .option('--keep-hourly <number>', 'keep the last one of each of so many hours', parseCount)
-    .option('--keep-daily <number>', 'the same of days', parseCount)
-    .option('--keep-weekly <number>', 'the same of weeks', parseCount)
-    .option('--keep-monthly <number>', 'the same of months', parseCount)
+    .option('--keep-last <count>', 'keep this many of the newest backups', parseCount)
+    .option('--keep-within <duration>', 'keep all backups newer than this, such as 2d', parseLength)
+    .option('--keep-hourly <count>', 'keep the last backup of each hour, for this many hours', parseCount)
+    .option('--keep-daily <count>', 'keep the last backup of each day (UTC), for this many days', parseCount)
+    .option('--keep-weekly <count>', 'keep the last backup of each week, for this many weeks', parseCount)
+    .option('--keep-monthly <count>', 'keep the last backup of each month, for this many months', parseCount)
 }
 
 /** Whether any of them was given. */
@@ -36,7 +36,10 @@ export function hasKeepOptions(options: KeepOptions): boolean {
 /** The policy that they say. @throws CliError where they say none: everything would be deleted */
 export function keepPolicyOf(options: KeepOptions): KeepPolicy {
   if (!hasKeepOptions(options))
-    throw new CliError('say which backups are to stay: --keep-within 2d, --keep-daily 30', EXIT_USAGE)
+    throw new CliError(
+      'specify which backups to keep with at least one --keep option, such as --keep-within 2d or --keep-daily 30',
+      EXIT_USAGE,
+    )
   return {
     last: options.keepLast ?? 0,
     withinMs: options.keepWithin ?? 0,

@@ -7,6 +7,7 @@ import { Repository } from '../src/backup/repository/repository.ts'
 import { type ObjectStore, StoreError, type StoreLock } from '../src/backup/store/object-store.ts'
 import { openStore } from '../src/backup/store/open-store.ts'
 import type { Cluster } from '../src/client/cluster.ts'
+import type { Compactions, Snapshot } from '../src/http-client/generated/paths.ts'
 import { StorageError } from '../src/storage/files/storage-error.ts'
 import { BrokerHttp, type HttpOption, problemError } from './broker-http.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_USAGE } from './exit-code.ts'
@@ -33,25 +34,22 @@ export interface PartialOption {
 export function withPartialOption(command: Command): Command {
   return command.option(
     '--partial',
-    'go on where partitions of topics have no leader or can’t be read: the backup has what was read of them before',
+    'do not fail on offline or unreadable partitions; the backup keeps their previously copied records',
   )
 }
 
 /** Adds the argument and the options that say where backups are. */
 export function withPlace(command: Command): Command {
   return command
-    .argument('<place>', 'a directory, or s3://BUCKET/PREFIX', parsePlace)
-    .option(
-      '--endpoint <url>',
-      'where a store of S3’s kind is, if it is not Amazon’s (default: $AWS_ENDPOINT_URL)',
-    )
-    .option('--region <name>', 'its region (default: as AWS’s tools find it)')
+    .argument('<repository>', 'backup repository: a directory or s3://BUCKET/PREFIX', parsePlace)
+    .option('--endpoint <url>', 'URL of an S3-compatible store, such as MinIO (default: $AWS_ENDPOINT_URL)')
+    .option('--region <name>', 'S3 region (default: from the AWS environment variables or config files)')
 }
 
 /** Parses a place. What looks like an address, but is none of S3's, would be a directory of that name on this machine. */
 function parsePlace(text: string): string {
   if (/^\w[\w+.-]+:\//.test(text) && !/^s3:\/\/[^/]/.test(text))
-    throw new InvalidArgumentError('it must be a directory, or s3://BUCKET/PREFIX.')
+    throw new InvalidArgumentError('expected a directory or s3://BUCKET/PREFIX.')
   return parseDirectory(text)
 }
 
@@ -59,7 +57,7 @@ function parsePlace(text: string): string {
 export function parseRate(text: string): number {
   const [, count, unit] = /^(\d{1,12})([kMG]?)B?$/.exec(text) ?? []
   const rate = Number(count) * (UNITS[unit ?? ''] ?? 0)
-  if (!(rate > 0)) throw new InvalidArgumentError('it must be bytes a second, such as 500k or 50M.')
+  if (!(rate > 0)) throw new InvalidArgumentError('expected bytes per second, such as 500k or 50M.')
   return rate
 }
 
@@ -92,7 +90,7 @@ export function asCliError(error: unknown): unknown {
   if (error instanceof StorageError) return new CliError(error.message)
   if (error instanceof MovedError)
     return new CliError(
-      `the cluster did not hold still for a backup: ${error.message} (where that stays so, --partial backs up all other partitions)`,
+      `could not read a consistent backup: ${error.message} (retry, or use --partial to back up all other partitions)`,
     )
   return error
 }
@@ -108,10 +106,10 @@ export function lockStore(
   const startMs = io.environment.monotonicMs()
   let isTold = false
   return store.lock(holder, patienceMs, (message) => {
-    if (isStopped()) throw new CliError('stopped while another process was waited for')
+    if (isStopped()) throw new CliError('interrupted while waiting for the backup repository lock')
     if (isTold || io.environment.monotonicMs() - startMs < TOLD_MS) return
     isTold = true
-    io.note(`waiting for another process: ${message}`)
+    io.note(`waiting for the backup repository lock: ${message}`)
   })
 }
 
@@ -120,18 +118,51 @@ export function sourceOf(io: Io, cluster: Cluster, options: HttpOption): ClientS
   const http = new BrokerHttp(io, options)
   return new ClientSource(cluster, {
     async cut(isPartial) {
-      const answer = await http.askJson('POST', '/v1/backups/cuts', { partial: isPartial })
+      const answer = await http.askJson('POST', '/v1/backups/snapshots', { partial: isPartial })
       // Who lacks the right to it has it no sooner for asking again.
       if (NOT_ALLOWED.has(answer.status)) throw new CliError(problemError(answer).message, EXIT_USAGE)
-      const { isPartialPossible } = answer.body as { readonly isPartialPossible?: unknown }
-      const advice = !isPartial && isPartialPossible === true ? ' (--partial backs up all others)' : ''
+      const { partial_possible: isPartialPossible } = answer.body as { readonly partial_possible?: unknown }
+      const advice =
+        !isPartial && isPartialPossible === true ? ' (use --partial to back up all other partitions)' : ''
       if (!answer.isOk) throw problemError(answer, advice)
-      return answer.body as Cut
+      return cutOf(answer.body as Snapshot)
     },
     async compactions() {
       const answer = await http.askJson('GET', '/v1/backups/compactions')
       if (!answer.isOk) throw problemError(answer)
-      return (answer.body as { readonly partitions: readonly Compaction[] }).partitions
+      return compactionsOf(answer.body as Compactions)
     },
   })
+}
+
+/** Converts the HTTP response to the form that the backup code uses. */
+function cutOf(snapshot: Snapshot): Cut {
+  return {
+    clusterId: snapshot.cluster_id,
+    takenAtMs: snapshot.created_at_ms,
+    heldMs: snapshot.pause_ms,
+    partitions: snapshot.partitions.map((one) => ({
+      topic: one.topic,
+      topicId: one.topic_id,
+      partition: one.partition,
+      leader: one.leader,
+      leaderEpoch: one.leader_epoch,
+      startOffset: one.start_offset,
+      endOffset: one.end_offset,
+    })),
+    leftOut: snapshot.skipped_partitions.map(({ topic, topic_id: topicId, partition }) => ({
+      topic,
+      topicId,
+      partition,
+    })),
+  }
+}
+
+function compactionsOf({ partitions }: Compactions): readonly Compaction[] {
+  return partitions.map((one) => ({
+    topicId: one.topic_id,
+    partition: one.partition,
+    leaderEpoch: one.leader_epoch,
+    compactedTo: one.compacted_to,
+  }))
 }

@@ -8,7 +8,7 @@ const NAMED_MAX = 10
 export function shownBackup({ sequence, takenAtMs, clusterId, ...rest }: BackupHead): object {
   return {
     backup: sequence,
-    takenAt: new Date(takenAtMs).toISOString(),
+    createdAt: new Date(takenAtMs).toISOString(),
     clusterId,
     partitions: rest.partitionCount,
     bytes: rest.byteLength,
@@ -27,7 +27,7 @@ export function toldBackup({
   partitionCount,
 }: BackupHead): string {
   const at = new Date(takenAtMs).toISOString()
-  return `backup ${sequence} of ${at}: ${formatBytes(newBytes)} new, ${formatBytes(byteLength)} in all, ${partitionCount} partitions`
+  return `created backup ${sequence} at ${at}: ${formatBytes(newBytes)} new, ${formatBytes(byteLength)} total, ${partitionCount} partitions`
 }
 
 /** The partitions in which a backup is behind the cluster, by name; empty: there are none. */
@@ -39,12 +39,12 @@ export function behindNames({ behindCount, behind }: BackupHead): string {
 /** Tells in a line that a backup is behind the cluster in some partitions; null: it is not. */
 export function toldBehind(head: BackupHead): string | null {
   if (head.behindCount === 0) return null
-  return `backup ${head.sequence} IS PARTIAL. These had no leader or could not be read, and are as far as they had been read before: ${behindNames(head)}`
+  return `backup ${head.sequence} IS PARTIAL. These partitions were offline or unreadable, so it has only their previously copied records: ${behindNames(head)}`
 }
 
 /** How old the last good backup is, for who waits for the next. */
 export function ageOf(lastMs: number | null, nowMs: number): string {
   return lastMs === null
-    ? 'there is none yet'
-    : `the last good one is ${formatDuration(Math.max(0, nowMs - lastMs))} old`
+    ? 'there is no successful backup yet'
+    : `the last successful backup is ${formatDuration(Math.max(0, nowMs - lastMs))} old`
 }

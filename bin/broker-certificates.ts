@@ -90,7 +90,7 @@ function readAs<Content>(
     return parse(text)
   } catch {
     throw new CliError(
-      `${join(files.directory, name)} cannot be read as a ${kind}: put a copy back that is whole, or remove it`,
+      `${join(files.directory, name)} is not a valid PEM ${kind}; restore the file from a copy, or delete it to generate a new one`,
     )
   }
 }
@@ -101,7 +101,7 @@ function authorityIn(files: SecretFiles): KeyPair | null {
   if (key === null && certificate === null) return null
   if (key !== null && certificate !== null) return { key, certificate }
   throw new CliError(
-    `${files.directory} has no ca.${key === null ? 'key' : 'pem'}: certificates are made where the authority's key and certificate are`,
+    `cannot issue a certificate: ca.${key === null ? 'key' : 'pem'} is missing from ${files.directory}; run this command where both ca.key and ca.pem are stored`,
   )
 }
 
@@ -119,6 +119,6 @@ function checkHosts(path: string, certificate: X509Certificate, hosts: readonly 
   const missing = hosts.filter((host) => !isFor(host))
   if (missing.length > 0)
     throw new CliError(
-      `${path} is not for ${missing.join(' and ')}: remove it to have another one made, and name all hosts for it`,
+      `the certificate ${path} is not valid for ${missing.join(' and ')}; delete it and run this command again with a --host for every host name`,
     )
 }

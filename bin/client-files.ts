@@ -34,7 +34,7 @@ function pathOf({ directory }: ClientFacts, name: string): string {
 
 function javaSettings(facts: ClientFacts): string {
   const { user, password, mechanism, brokers, authority } = facts
-  return `# Java's clients, Kafka's tools and millrace: --command-config ${pathOf(facts, 'client.properties')}
+  return `# Client settings for Java, the Kafka tools and millrace. Usage: --command-config ${pathOf(facts, 'client.properties')}
 bootstrap.servers=${brokers.map(formatAddress).join(',')}
 security.protocol=SASL_SSL
 sasl.mechanism=${mechanism}
@@ -47,7 +47,7 @@ ssl.truststore.certificates=${authority.trim().replaceAll('\n', '\\n\\\n')}
 /** kcat takes no certificate in the file itself: its lines are short. */
 function librdkafkaSettings(facts: ClientFacts): string {
   const { user, password, mechanism, brokers } = facts
-  return `# librdkafka: kcat -F ${pathOf(facts, 'kcat.conf')} -L
+  return `# Client settings for librdkafka and kcat. Usage: kcat -F ${pathOf(facts, 'kcat.conf')} -L
 bootstrap.servers=${brokers.map(formatAddress).join(',')}
 security.protocol=SASL_SSL
 ssl.ca.location=${pathOf(facts, 'ca.pem')}
@@ -58,7 +58,7 @@ sasl.password=${password}
 }
 
 function kafkajsModule({ user, password, mechanism, brokers }: ClientFacts): string {
-  return `// kafkajs: new Kafka(connection). millrace/consumer: ssl and sasl are the same.
+  return `// Client settings for KafkaJS. Usage: new Kafka(connection). millrace/consumer accepts the same ssl and sasl.
 import { readFileSync } from 'node:fs'
 
 export const connection = {
@@ -70,7 +70,7 @@ export const connection = {
 }
 
 function curlSettings(facts: ClientFacts): string {
-  return `# curl -K ${pathOf(facts, 'curl.conf')} https://${formatAddress(facts.http)}/v1/topics/TOPIC/records
+  return `# Client settings for curl. Usage: curl -K ${pathOf(facts, 'curl.conf')} https://${formatAddress(facts.http)}/v1/topics/TOPIC/records
 cacert = "${pathOf(facts, 'ca.pem')}"
 user = "${facts.user}:${facts.password}"
 `
@@ -79,7 +79,7 @@ user = "${facts.user}:${facts.password}"
 function redisScript(facts: ClientFacts): string {
   const { user, password, redis } = facts
   return `#!/bin/sh
-# sh ${pathOf(facts, 'redis-cli.sh')} PING, where the broker has a resp.listener
+# Usage: sh ${pathOf(facts, 'redis-cli.sh')} PING (requires resp.listener on the broker)
 REDISCLI_AUTH='${password}' exec redis-cli --tls --cacert "$(dirname "$0")/ca.pem" --user ${user} -h ${redis.host} -p ${redis.port} "$@"
 `
 }

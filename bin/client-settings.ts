@@ -89,8 +89,8 @@ export function unknownSettings(
   return properties
     .filter(({ name }) => !(KNOWN.has(name) || KNOWN.has(name.replace(OF_TOPIC, ''))))
     .map(({ name, line }) => {
-      if (!LIKE_SETTING.test(name)) return `line ${line} is no setting of a client`
+      if (!LIKE_SETTING.test(name)) return `ignored line ${line}, which is not a client setting`
       const [near] = nearestNames(name, KNOWN, 1)
-      return `no client knows the setting ${name}${near === undefined ? '' : `: did you mean ${near}?`}`
+      return `ignored unknown client setting ${name}${near === undefined ? '' : `; did you mean ${near}?`}`
     })
 }

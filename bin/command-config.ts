@@ -54,7 +54,9 @@ export function commandConfigOf(io: Io): CommandConfig {
 function configOf(properties: ReadonlyMap<string, string>): CommandConfig {
   const protocol = (properties.get('security.protocol') ?? 'PLAINTEXT').toUpperCase()
   if (!PROTOCOLS.includes(protocol))
-    throw new OptionsError([`security.protocol is '${protocol}': it must be one of ${PROTOCOLS.join(', ')}`])
+    throw new OptionsError([
+      `invalid security.protocol '${protocol}': expected one of ${PROTOCOLS.join(', ')}`,
+    ])
   const bootstrap = properties.get('bootstrap.servers') ?? properties.get('metadata.broker.list')
   const http = properties.get('http.url')
   const apiKey = properties.get('http.api.key')
@@ -87,7 +89,7 @@ function saslOf(properties: ReadonlyMap<string, string>): SaslOptions {
   const mechanism = (named ?? '').toUpperCase()
   if (!MECHANISMS.includes(mechanism))
     throw new OptionsError([
-      `sasl.mechanism is ${named === undefined ? 'not set' : mechanism}: this client has ${MECHANISMS.join(', ')}`,
+      `sasl.mechanism ${named === undefined ? 'is not set' : `${mechanism} is not supported`}: expected one of ${MECHANISMS.join(', ')}`,
     ])
   if (mechanism === 'OAUTHBEARER') return tokenOf(properties)
   const jaas = jaasOptions(properties.get('sasl.jaas.config') ?? '')
@@ -95,7 +97,7 @@ function saslOf(properties: ReadonlyMap<string, string>): SaslOptions {
   const password = properties.get('sasl.password') ?? jaas.get('password')
   if (username === undefined || password === undefined)
     throw new OptionsError([
-      `there is no ${username === undefined ? 'user' : 'password'}: give sasl.username and sasl.password, or sasl.jaas.config`,
+      `the SASL ${username === undefined ? 'username' : 'password'} is missing: set sasl.username and sasl.password, or sasl.jaas.config`,
     ])
   const isToken = jaas.get('tokenauth') === 'true'
   return { mechanism: mechanism.toLowerCase() as PasswordLogin['mechanism'], username, password, isToken }
@@ -106,7 +108,7 @@ function tokenOf(properties: ReadonlyMap<string, string>): SaslOptions {
   const url = properties.get('sasl.oauthbearer.token.endpoint.url') ?? ''
   if (!url.startsWith('file:'))
     throw new OptionsError([
-      'OAUTHBEARER takes a token from a file: sasl.oauthbearer.token.endpoint.url=file:///PATH',
+      'the millrace CLI reads OAUTHBEARER tokens only from a file: set sasl.oauthbearer.token.endpoint.url=file:///PATH',
     ])
   const path = fileURLToPath(url)
   return {
@@ -115,7 +117,7 @@ function tokenOf(properties: ReadonlyMap<string, string>): SaslOptions {
       try {
         return { value: (await readFile(path, 'utf8')).trim() }
       } catch (error) {
-        throw new CliError(`cannot read the token: ${(error as Error).message}`, EXIT_USAGE)
+        throw new CliError(`cannot read the OAuth token file: ${(error as Error).message}`, EXIT_USAGE)
       }
     },
   }
@@ -131,7 +133,7 @@ function bytesOf(path: string): Buffer {
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     throw new CliError(
-      code === 'ENOENT' ? `there is no file ${path}` : `cannot read ${path}: ${message}`,
+      code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`,
       EXIT_USAGE,
     )
   }

@@ -22,7 +22,7 @@ export function trustStoreOf(
   const ca = textOf(path)
   if (ca.includes(PEM)) return { ca }
   throw new OptionsError([
-    `${path} is not PEM: convert it by 'keytool -exportcert -rfc -keystore ${path} -alias NAME > ca.pem', its aliases are told by 'keytool -list'`,
+    `truststore ${path} is not in PEM format; convert it with 'keytool -exportcert -rfc -keystore ${path} -alias NAME > ca.pem' ('keytool -list' shows the aliases)`,
   ])
 }
 
@@ -42,7 +42,7 @@ export function keyStoreOf(
     if (store.includes(PEM)) return { cert: store, key: store, ...passphrase }
     if (store.length >= 4 && store.readUInt32BE() === JKS_MAGIC)
       throw new OptionsError([
-        `${path} is a keystore of Java's own format: convert it by 'keytool -importkeystore -srckeystore ${path} -destkeystore client.p12 -deststoretype PKCS12'`,
+        `${path} is a JKS keystore, which is not supported; convert it with 'keytool -importkeystore -srckeystore ${path} -destkeystore client.p12 -deststoretype PKCS12'`,
       ])
     return { pfx: store, passphrase: properties.get('ssl.keystore.password') ?? password ?? '' }
   }
@@ -55,7 +55,7 @@ export function keyStoreOf(
   if (cert === undefined && key === undefined) return {}
   if (cert === undefined || key === undefined)
     throw new OptionsError([
-      `the client has ${cert === undefined ? 'a key and no certificate' : 'a certificate and no key'}`,
+      `the client TLS settings have ${cert === undefined ? 'a private key but no certificate' : 'a certificate but no private key'}; set both`,
     ])
   return { cert, key, ...passphrase }
 }

@@ -17,9 +17,9 @@ export function randomPassword({ environment }: Io): string {
  */
 export async function newPassword(io: Io, path: string | undefined): Promise<string> {
   const password = path === undefined ? await given(io) : lineOf(path)
-  if (password === '') throw new CliError('the password is empty', EXIT_USAGE)
+  if (password === '') throw new CliError('the password must not be empty', EXIT_USAGE)
   if (password.length > LENGTH_MAX)
-    throw new CliError(`a password has at most ${LENGTH_MAX} characters`, EXIT_USAGE)
+    throw new CliError(`the password must be at most ${LENGTH_MAX} characters long`, EXIT_USAGE)
   return password
 }
 
@@ -32,9 +32,8 @@ async function given(io: Io): Promise<string> {
     }
     return firstLine(Buffer.from(text, 'latin1').toString())
   }
-  const [password, again] = await io.secrets(['Password: ', 'The same again: '])
-  if (again !== password)
-    throw new CliError('these are two different passwords: nothing is changed', EXIT_USAGE)
+  const [password, again] = await io.secrets(['Password: ', 'Confirm password: '])
+  if (again !== password) throw new CliError('the passwords do not match; nothing was changed', EXIT_USAGE)
   return password!
 }
 
@@ -42,7 +41,7 @@ function lineOf(path: string): string {
   try {
     return firstLine(readFileSync(path, 'utf8'))
   } catch (error) {
-    throw new CliError(`cannot read the password: ${(error as Error).message}`, EXIT_USAGE)
+    throw new CliError(`cannot read the password file: ${(error as Error).message}`, EXIT_USAGE)
   }
 }
 

@@ -28,7 +28,7 @@ export class SecretFiles {
 
   /** Makes the directory where there is none. Throws CliError, also where it has no name, as of a variable that is not set. */
   constructor(directory: string) {
-    if (directory === '') throw new CliError('the directory has no name')
+    if (directory === '') throw new CliError('the output directory name must not be empty')
     this.directory = resolve(directory)
     attempt(() => makeDirectory(this.directory))
   }
@@ -52,7 +52,7 @@ export class SecretFiles {
     const present = [...texts.keys()].find((name) => existsSync(join(this.directory, name)))
     if (present !== undefined)
       throw new CliError(
-        `${join(this.directory, present)} is there already, and is not written over: name another directory`,
+        `${join(this.directory, present)} already exists and will not be overwritten; choose another directory`,
       )
     try {
       for (const [name, text] of texts) this.make(name, text)

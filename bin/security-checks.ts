@@ -38,7 +38,7 @@ export function checkSecurity(secured: Secured): Diagnosis[] {
     ...readableFiles(secured),
     ...oldCertificates(secured),
   ]
-  return found.length > 0 ? found : [{ check: CHECK, verdict: 'ok', what: 'nothing is open to strangers' }]
+  return found.length > 0 ? found : [{ check: CHECK, verdict: 'ok', what: 'no insecure settings found' }]
 }
 
 function openPorts({ options, values }: Secured): Diagnosis[] {
@@ -47,7 +47,7 @@ function openPorts({ options, values }: Secured): Diagnosis[] {
     (name): Diagnosis => ({
       check: CHECK,
       verdict: isMeant ? 'advice' : 'bites',
-      what: `${name} is open to other machines, and nobody has to say who they are: see 'millrace security init'${isMeant ? '' : ', or start refuses without --insecure'}`,
+      what: `listener ${name} accepts remote connections without authentication; run 'millrace security init'${isMeant ? '' : ' (otherwise the broker starts only with --insecure)'}`,
     }),
   )
   for (const { name, address, remote } of OWN_PORTS) {
@@ -57,7 +57,7 @@ function openPorts({ options, values }: Secured): Diagnosis[] {
       open.push({
         check: CHECK,
         verdict: 'advice',
-        what: `${name} is open to other machines by ${remote}, and nobody has to say who they are: give it SASL_SSL in listener.security.protocol.map`,
+        what: `listener ${name} accepts remote connections without authentication because ${remote}=true; map it to SASL_SSL in listener.security.protocol.map`,
       })
   }
   for (const { name, host } of options.listeners)
@@ -65,7 +65,7 @@ function openPorts({ options, values }: Secured): Diagnosis[] {
       open.push({
         check: CHECK,
         verdict: 'advice',
-        what: `${name} is not encrypted: whoever is on the way reads all records, and passwords of PLAIN; SASL_SSL is`,
+        what: `listener ${name} is not encrypted, so records and PLAIN passwords can be read on the network; use SASL_SSL`,
       })
   return open
 }
@@ -77,7 +77,7 @@ function openRules({ options }: Secured): Diagnosis[] {
       {
         check: CHECK,
         verdict: 'advice',
-        what: 'every user may do everything: set authorizer.class.name, and rules hold',
+        what: 'authorization is disabled, so every user has full access; set authorizer.class.name to enforce ACLs',
       },
     ]
   if (!options.get('allow.everyone.if.no.acl.found')) return []
@@ -85,7 +85,7 @@ function openRules({ options }: Secured): Diagnosis[] {
     {
       check: CHECK,
       verdict: 'advice',
-      what: 'every user may use what no rule is about: that is allow.everyone.if.no.acl.found',
+      what: 'every user has full access to resources that have no ACL, because allow.everyone.if.no.acl.found=true',
     },
   ]
 }
@@ -101,7 +101,7 @@ function readableFiles({ options, values, file }: Secured): Diagnosis[] {
       {
         check: CHECK,
         verdict: 'advice',
-        what: `others can read ${path}, which has secrets: chmod 600 ${path}`,
+        what: `${path} contains secrets and is accessible to other users; run: chmod 600 ${path}`,
       },
     ]
   })
@@ -114,7 +114,7 @@ function oldCertificates({ options, nowMs }: Secured): Diagnosis[] {
     const days = Math.floor((endMs - nowMs) / DAY_MS)
     if (days >= CERTIFICATE_DAYS_GOOD) return []
     const isOver = endMs <= nowMs
-    const what = `the certificate in ${path} ${isOver ? 'has ended' : `ends in ${days} days`}: put a new one there`
+    const what = `the TLS certificate in ${path} ${isOver ? 'has expired' : `expires in ${days} days`}; replace it with a new one`
     return [{ check: CHECK, verdict: isOver ? 'bites' : 'advice', what }]
   })
 }

@@ -62,17 +62,17 @@ export function brokerProperties({ directory, broker, firstUsers, join }: Broker
     placeOf(broker, port),
   ) as [Place, Place, Place, Place]
   const isBesideAnother = broker.hosts.length === 0 && broker.number > 1
-  return `# A broker whose clients are known, and whom nobody can overhear: millrace start --config ${directory}/${brokerFile(broker.number, 'properties')}
+  return `# Broker settings with TLS, authentication and ACLs. Usage: millrace start --config ${directory}/${brokerFile(broker.number, 'properties')}
 node.id=${broker.number}
 ${isBesideAnother ? `log.dirs=millrace-data-${broker.number}\n` : ''}listeners=SASL_SSL://${kafka.bound}
 advertised.listeners=SASL_SSL://${kafka.told}
 http.listener=${http.bound}
 peer.listener=${peer.bound}
 peer.advertised.listener=${peer.told}
-${join === null ? '' : `peer.join=${join}\n`}# For clients of Redis:
+${join === null ? '' : `peer.join=${join}\n`}# Uncomment to accept Redis clients:
 #resp.listener=${redis.bound}
 
-# SASL_SSL: encrypted, and clients say who they are. SSL: encrypted, and they show a certificate.
+# SASL_SSL: TLS with password or token authentication. SSL: TLS with client certificates (required below).
 listener.security.protocol.map=SASL_SSL:SASL_SSL,HTTP:SASL_SSL,RESP:SASL_SSL,RLS:SSL,PEER:SSL
 ssl.keystore.type=PEM
 ssl.keystore.location=${directory}/${brokerFile(broker.number, 'pem')}
@@ -82,10 +82,10 @@ listener.name.peer.ssl.client.auth=required
 listener.name.peer.ssl.principal.mapping.rules=RULE:^CN=(broker-[0-9]+)$/$1/
 listener.name.rls.ssl.client.auth=required
 
-# Users may do what rules allow them (millrace acl), and ${ADMIN} everything.
+# Users need ACLs (see millrace acl). The super user ${ADMIN} has full access.
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:${ADMIN}
-# Who is there when a cluster begins. No password can be read from it.
+# Initial users of a new cluster, as salted SCRAM hashes. Ignored once the cluster has had a user.
 security.bootstrap.users=${firstUsers}
 `
 }

@@ -32,11 +32,14 @@ export async function makeUserFiles(
   const ca = typeof ssl === 'object' && typeof ssl.ca === 'string' ? ssl.ca.match(CERTIFICATE) : null
   if (ca === null || sasl === undefined)
     throw new CliError(
-      '--files needs --command-config with security.protocol=SASL_SSL and an authority, as security init makes it: the files are for the same brokers',
+      "--files requires a --command-config file with security.protocol=SASL_SSL and a CA certificate, such as the client.properties from 'millrace security init'",
       EXIT_USAGE,
     )
   if (!PLAIN_NAME.test(user))
-    throw new CliError(`--files takes names of letters, digits and . _ - + @: not '${user}'`, EXIT_USAGE)
+    throw new CliError(
+      `invalid user name '${user}': with --files, a name can contain only letters, digits and . _ - + @`,
+      EXIT_USAGE,
+    )
   const { brokers } = await brokersOf(cluster)
   const [{ host }] = brokers as [(typeof brokers)[0]]
   const authority = `${ca.join('\n')}\n`

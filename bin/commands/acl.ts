@@ -53,7 +53,7 @@ async function aclList(
     hasMore ||= found.hasMore
   }
   await show(io, json, rules)
-  if (hasMore) io.note(`there are more: --count shows more than ${count}`)
+  if (hasMore) io.note(`showing the first ${count} ACLs; use --count to show more`)
   return EXIT_OK
 }
 
@@ -64,9 +64,9 @@ function shownQuery({ type, pattern, name }: Pattern): Readonly<Record<string, s
 
 async function show(io: Io, json: boolean, rules: readonly AccessRule[]): Promise<void> {
   if (json) for (const rule of rules) await io.out(`${JSON.stringify(rule)}\n`)
-  else if (rules.length === 0) io.note('no rules')
+  else if (rules.length === 0) io.note('no ACLs')
   else {
-    const heading = ['PRINCIPAL', 'RULE', 'OPERATION', 'RESOURCE', 'NAME', 'HOST'].map((title) => ({
+    const heading = ['PRINCIPAL', 'PERMISSION', 'OPERATION', 'RESOURCE', 'NAME', 'HOST'].map((title) => ({
       title,
       name: title === 'PRINCIPAL',
     }))
@@ -86,9 +86,10 @@ async function aclAdd(
   { allow = [], deny = [], host = ALL, ...options }: HttpOption & ResourceOptions & TermsOptions,
 ): Promise<number> {
   const patterns = patternsOf(options)
-  if (patterns.length === 0) throw new CliError('name a resource, as by --topic NAME', EXIT_USAGE)
+  if (patterns.length === 0)
+    throw new CliError('specify a resource for the ACL, such as --topic NAME', EXIT_USAGE)
   if (allow.length + deny.length === 0)
-    throw new CliError('--allow or --deny says which operations', EXIT_USAGE)
+    throw new CliError('specify the operations with --allow or --deny, such as --allow read', EXIT_USAGE)
   const terms = [
     ...allow.map((operation) => ({ operation, permission: 'allow' })),
     ...deny.map((operation) => ({ operation, permission: 'deny' })),
@@ -120,13 +121,13 @@ async function aclRemove(
       const answer = rightOf(await http.askJson('DELETE', `${RULES_PATH}?${query}`))
       removed.push(...(answer as { readonly rules: readonly AccessRule[] }).rules)
     }
-  if (removed.length === 0) throw new CliError(`${who.principal} has no such rule`, EXIT_NOT_FOUND)
+  if (removed.length === 0) throw new CliError(`no matching ACLs found for ${who.principal}`, EXIT_NOT_FOUND)
   return told(io, json, 'removed', removed)
 }
 
 async function told(io: Io, json: boolean, deed: string, rules: readonly AccessRule[]): Promise<number> {
   if (json) await show(io, json, rules)
-  else io.note(`${deed} ${rules.length === 1 ? 'a rule' : `${rules.length} rules`}`)
+  else io.note(`${deed} ${rules.length} ${rules.length === 1 ? 'ACL' : 'ACLs'}`)
   return EXIT_OK
 }
 
@@ -156,38 +157,59 @@ export function parseOperations(text: string): readonly RuleOperation[] {
   const known: readonly string[] = ['all', ...OPERATIONS]
   return text.split(',').map((name) => {
     if (!known.includes(name))
-      throw new InvalidArgumentError(`there is no operation '${name}', but ${known.join(', ')}`)
+      throw new InvalidArgumentError(`unknown operation '${name}'; expected one of: ${known.join(', ')}.`)
     return name as Operation | 'all'
   })
+}
+
+const RESOURCE_HELP: Readonly<Record<Exclude<ResourceType, 'cluster'>, string>> = {
+  topic: 'topic name',
+  group: 'consumer group ID',
+  'transactional-id': 'transactional ID',
+  'delegation-token': 'delegation token ID',
+  user: 'user name (for delegation token permissions)',
+  limit: 'rate limit domain',
+  counter: 'counter namespace',
+  schedule: 'schedule name',
+  webhook: 'webhook name',
+  lock: 'lock name',
 }
 
 export function withResources(command: Command): Command {
   const collect = (text: string, before: readonly string[] = []) => [...before, text]
   for (const type of RESOURCE_TYPES)
-    if (type === 'cluster') command.option('--cluster', 'the cluster itself')
-    else command.option(`--${type} <name>`, `a ${type.replace('-', ' ')}; PREFIX* or * for many`, collect)
+    if (type === 'cluster') command.option('--cluster', 'the cluster resource')
+    else command.option(`--${type} <name>`, `${RESOURCE_HELP[type]}, PREFIX* or *; repeatable`, collect)
   return withHttpOption(command)
 }
 
 function withTerms(command: Command): Command {
   return withResources(command)
-    .option('--allow <operations>', 'operations, with commas: read,write', parseOperations)
-    .option('--deny <operations>', 'the same, to be denied', parseOperations)
-    .option('--host <address>', 'only for clients at this address')
+    .option(
+      '--allow <operations>',
+      'comma-separated operations to allow, such as read,write or all',
+      parseOperations,
+    )
+    .option(
+      '--deny <operations>',
+      'comma-separated operations to deny; deny overrides allow',
+      parseOperations,
+    )
+    .option('--host <address>', 'client IP address that the ACL applies to (default: any)')
 }
 
 /** The `acl` group of commands. */
 export function aclCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('acl').description('rules of who may do what')
+  const group = program.command('acl').description('manage access control lists (ACLs)')
   const list = withResources(group.command('list [principal]').alias('ls'))
-    .description('list the rules of a user or a role, or those for a resource')
-    .option('--count <number>', 'show so many at most', parseCount, 1000)
+    .description('list ACLs, optionally only those of a principal or those that apply to a resource')
+    .option('--count <count>', 'maximum number of ACLs to show', parseCount, 1000)
     .action((principal: string | undefined, options: HttpOption & { readonly count: number }) =>
       wiring.local(list, (io, json) => aclList(io, json, principal, { ...options })),
     )
   wiring.example(list, 'millrace acl list alice', 'millrace acl list --topic orders')
   const add = withTerms(group.command('add <principal>'))
-    .description('add rules for a user or a role')
+    .description('add ACLs for a user (User:NAME) or a role (Role:NAME)')
     .action((principal: string, options: HttpOption & TermsOptions) =>
       wiring.local(add, (io, json) => aclAdd(io, json, principal, { ...options })),
     )
@@ -197,7 +219,7 @@ export function aclCommands(program: Command, wiring: Wiring): void {
     'millrace acl add Role:reader --allow read --topic orders --group readers',
   )
   const remove = withTerms(group.command('remove <principal>').alias('rm'))
-    .description('remove rules of a user or a role')
+    .description('remove the ACLs of a user or a role: all of them, or those that match the options exactly')
     .action((principal: string, options: HttpOption & TermsOptions) =>
       wiring.local(remove, (io, json) => aclRemove(io, json, principal, { ...options })),
     )

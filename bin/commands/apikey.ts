@@ -37,15 +37,19 @@ async function apiKeyCreate(io: Io, json: boolean, options: CreateOptions): Prom
   const { owner, description, expires, allow = [], ...others } = options
   const patterns = patternsOf(others)
   if ((patterns.length === 0) !== (allow.length === 0))
-    throw new CliError('--allow and a resource, such as --topic NAME, go together', EXIT_USAGE)
+    throw new CliError(
+      'to restrict an API key, pass both --allow and a resource such as --topic NAME',
+      EXIT_USAGE,
+    )
   const lifetimeMs = expires === undefined ? undefined : parseDuration(expires)
-  if (lifetimeMs === null) throw new CliError(`--expires is a time such as 90d, not ${expires}`, EXIT_USAGE)
+  if (lifetimeMs === null)
+    throw new CliError(`invalid --expires '${expires}': expected a duration such as 90d`, EXIT_USAGE)
   const scope = patterns.flatMap((pattern) => allow.map((operation) => ({ ...pattern, operation })))
   const body = { owner, description, expires_in_ms: lifetimeMs, ...(scope.length === 0 ? {} : { scope }) }
   const made = rightOf(await new BrokerHttp(io, others).askJson('POST', PATH, body))
   const { key, id } = made as ShownKey & { readonly key: string }
   await io.out(`${json ? JSON.stringify(made) : key}\n`)
-  if (!json) io.note(`this is the only time that the key ${id} is shown`)
+  if (!json) io.note(`created API key ${id}; save the key now, because it cannot be shown again`)
   return EXIT_OK
 }
 
@@ -56,7 +60,7 @@ async function apiKeyList(io: Io, json: boolean, options: HttpOption): Promise<n
   if (json) for (const key of keys) await io.out(`${JSON.stringify(key)}\n`)
   else if (keys.length === 0) io.note('no API keys')
   else {
-    const heading = ['ID', 'OWNER', 'EXPIRES', 'MAY', 'DESCRIPTION'].map((title) => ({
+    const heading = ['ID', 'OWNER', 'EXPIRES', 'SCOPE', 'DESCRIPTION'].map((title) => ({
       title,
       name: title === 'OWNER',
     }))
@@ -87,30 +91,34 @@ async function apiKeyRevoke(
   for (const id of ids) {
     const revoked = rightOf(await http.askJson('DELETE', `${PATH}/${encodeURIComponent(id)}`))
     if (json) await io.out(`${JSON.stringify(revoked)}\n`)
-    else io.note(`revoked ${id}`)
+    else io.note(`revoked API key ${id}`)
   }
   return EXIT_OK
 }
 
 /** The `apikey` group of commands. */
 export function apiKeyCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('apikey').description('API keys: secrets by which programs act for a user')
+  const group = program.command('apikey').description('manage API keys for HTTP, gRPC and Redis clients')
   const create = withResources(group.command('create'))
-    .description('make an API key, which is shown once')
-    .option('--owner <user>', 'the user for whom it acts (default: you)')
-    .option('--description <text>', 'what it is for')
-    .option('--expires <duration>', 'how long it counts, such as 90d (default: for ever)')
-    .option('--allow <operations>', 'only these on the resources named: read,write', parseOperations)
+    .description('create an API key and print it once')
+    .option('--owner <user>', 'user that the key authenticates as (default: the current user)')
+    .option('--description <text>', 'note on what the key is used for')
+    .option('--expires <duration>', 'lifetime of the key, such as 90d (default: never expires)')
+    .option(
+      '--allow <operations>',
+      'restrict the key to these operations on the given resources, such as read,write',
+      parseOperations,
+    )
     .action((options: CreateOptions) =>
       wiring.local(create, (io, json) => apiKeyCreate(io, json, { ...options })),
     )
   wiring.example(create, "millrace apikey create --expires 90d --allow read --topic 'orders*'")
   const list = withHttpOption(group.command('list').alias('ls'))
-    .description('list API keys: your own, or all')
+    .description('list your API keys, or all keys if you have describe permission on the cluster')
     .action((options: HttpOption) => wiring.local(list, (io, json) => apiKeyList(io, json, options)))
   wiring.example(list, 'millrace apikey list')
   const revoke = withHttpOption(group.command('revoke <id...>'))
-    .description('have API keys count no more')
+    .description('revoke API keys immediately')
     .action((ids: readonly string[], options: HttpOption) =>
       wiring.local(revoke, (io, json) => apiKeyRevoke(io, json, ids, options)),
     )

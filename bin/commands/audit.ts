@@ -16,7 +16,7 @@ interface AuditOptions {
   readonly from: string
   readonly follow?: boolean
   readonly user?: string
-  readonly refused?: boolean
+  readonly denied?: boolean
 }
 
 /** A record of the audit log, as far as it is shown; docs/operations/security.md tells all of it. */
@@ -33,8 +33,8 @@ interface AuditRecord {
   readonly operation?: string
   readonly type?: string
   readonly name?: string
-  readonly every?: number
-  readonly times?: number
+  readonly sample_rate?: number
+  readonly repeats?: number
   readonly count?: number
 }
 
@@ -73,7 +73,7 @@ async function rangeOf(cluster: Cluster, start: StartPosition): Promise<readonly
   } catch (error) {
     if (!isKafkaError(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
     throw new CliError(
-      'there is no audit log: brokers keep one where they have an authorizer or where clients log in',
+      'this cluster has no audit log; brokers write one only when authentication or an authorizer is enabled',
       EXIT_FAILED,
     )
   }
@@ -85,20 +85,20 @@ async function rangeOf(cluster: Cluster, start: StartPosition): Promise<readonly
 }
 
 /** Whether a record is to be shown; one that says what is missing always is. */
-function isWanted(record: AuditRecord, { user, refused }: AuditOptions): boolean {
+function isWanted(record: AuditRecord, { user, denied }: AuditOptions): boolean {
   if (record.event === 'lost') return true
-  return (user === undefined || record.user === user) && (refused !== true || record.allowed === false)
+  return (user === undefined || record.user === user) && (denied !== true || record.allowed === false)
 }
 
 function lineOf(record: AuditRecord): string {
-  const { time, user, host, allowed, every, times, errors } = record
-  if (record.event === 'lost') return `${time}  ${record.count} events are missing here`
+  const { time, user, host, allowed, sample_rate: every, repeats: times, errors } = record
+  if (record.event === 'lost') return `${time}  ${record.count} audit events were dropped`
   const notes = [
     ...(errors ?? []),
-    ...(every === undefined ? [] : [`one of ${every}`]),
-    ...(times === undefined ? [] : [`${times} times more`]),
+    ...(every === undefined ? [] : [`sampled 1 in ${every}`]),
+    ...(times === undefined ? [] : [`repeated ${times} ${times === 1 ? 'time' : 'times'}`]),
   ]
-  const words = [time, allowed === true ? 'allowed' : 'refused', `${user}@${host}`, deedOf(record)]
+  const words = [time, allowed === true ? 'allowed' : 'denied ', `${user}@${host}`, deedOf(record)]
   return `${words.join('  ')}${notes.length === 0 ? '' : `  (${notes.join(', ')})`}`
 }
 
@@ -111,11 +111,11 @@ function deedOf({ event, mechanism, api, names = [], operation, type, name }: Au
 export function auditCommand(program: Command, wiring: Wiring): void {
   const command = program
     .command('audit')
-    .description('show who did what, and what was refused')
-    .option('--from <position>', 'begin at a time, or so long ago', '1d')
-    .option('--follow', 'go on with what happens from now on')
-    .option('--user <user>', 'only what this user did')
-    .option('--refused', 'only what was refused')
+    .description('show the audit log of logins, changes and denied requests')
+    .option('--from <time>', 'start at this time, or this long ago, such as 1h', '1d')
+    .option('--follow', 'keep printing new events until interrupted')
+    .option('--user <user>', 'show only events of this user')
+    .option('--denied', 'show only denied requests and failed logins')
     .action((options: AuditOptions) => wiring.client(command, (session) => audit(session, options)))
-  wiring.example(command, 'millrace audit --refused --from 1h', 'millrace audit --user alice --follow')
+  wiring.example(command, 'millrace audit --denied --from 1h', 'millrace audit --user alice --follow')
 }

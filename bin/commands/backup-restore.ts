@@ -33,11 +33,11 @@ async function backupRestore(
   const progress = new Progress(io, 'restore')
   const startMs = environment.monotonicMs()
   const { restored, head } = await withRepository(io, place, options, async (repository) => {
-    const heads = await repository.heads((fault) => io.note(`passed over: ${fault}`))
+    const heads = await repository.heads((fault) => io.note(`skipped a corrupt backup: ${fault}`))
     const head = heads.filter(({ takenAtMs }) => takenAtMs <= untilMs).at(-1)
     if (head === undefined)
       throw new CliError(
-        `there is no backup ${until === undefined ? '' : 'from before that '}at ${place}`,
+        `no backup ${until === undefined ? '' : `from before --until ${until} `}found in ${place}`,
         EXIT_NOT_FOUND,
       )
     const [backup] = await repository.read([head])
@@ -56,14 +56,23 @@ async function backupRestore(
   if (json) {
     const counts = { topics: topicCount, partitions: partitionCount, bytes: byteLength, seconds }
     const { behindCount, behind } = head
-    const shown = { takenAt, clusterId, data: path, ...counts, behindPartitions: behindCount, behind }
+    const shown = {
+      createdAt: takenAt,
+      clusterId,
+      data: path,
+      ...counts,
+      behindPartitions: behindCount,
+      behind,
+    }
     await io.out(`${JSON.stringify(shown)}\n`)
     return EXIT_OK
   }
   io.note(
-    `as of ${takenAt}: ${topicCount} topics, ${formatBytes(byteLength)} in ${seconds.toFixed(1)} s, as cluster ${clusterId}`,
+    `restored the backup from ${takenAt} as new cluster ${clusterId}: ${topicCount} topics, ${formatBytes(byteLength)} in ${seconds.toFixed(1)} s`,
   )
-  io.note(`start it with: millrace start --data ${path}${nodeId === 1 ? '' : ` --set node.id=${nodeId}`}`)
+  io.note(
+    `start the broker with: millrace start --data ${path}${nodeId === 1 ? '' : ` --set node.id=${nodeId}`}`,
+  )
   return EXIT_OK
 }
 
@@ -71,7 +80,7 @@ function timeOf(text: string, nowMs: number): number {
   const position = parseStart(text, nowMs, '--until')
   if (position.kind === 'timestamp') return position.timestampMs
   throw new CliError(
-    `--until takes a time (2026-01-31T12:00:00Z) or a duration back from now (1h): not '${text}'`,
+    `invalid --until '${text}': expected a time (2026-01-31T12:00:00Z) or a duration before now (1h)`,
     EXIT_USAGE,
   )
 }
@@ -79,19 +88,23 @@ function timeOf(text: string, nowMs: number): number {
 /** The `backup restore` command. */
 export function backupRestoreCommand(backup: Command, wiring: Wiring): void {
   const command = withPlace(backup.command('restore'))
-    .description('make the data directory of a new cluster from a backup')
-    .requiredOption('--data <directory>', 'the directory to make: empty, or not there', parseDirectory)
+    .description('restore a backup into the data directory of a new cluster')
+    .requiredOption(
+      '--data <directory>',
+      'data directory to restore into; must be empty or not exist',
+      parseDirectory,
+    )
     .option(
       '--until <time>',
-      'take the last backup from before this time, or so long ago (default: the last one)',
+      'restore the last backup before this time, such as 2026-12-24T11:55Z, or 2h for two hours ago (default: the newest backup)',
     )
-    .option('--node-id <number>', 'the number of the broker that is to have it', parseWhole, 1)
+    .option('--node-id <id>', 'node ID of the broker that will use the data directory', parseWhole, 1)
     .action((place: string, options: RestoreOptions) =>
       wiring.local(command, (io, json) => backupRestore(io, json, place, options)),
     )
   wiring.example(
     command,
     'millrace backup restore /mnt/backups/orders --data /var/lib/millrace',
-    'millrace backup restore s3://backups/orders --data ./drill --until 2026-12-24T11:55Z',
+    'millrace backup restore s3://backups/orders --data ./restored --until 2026-12-24T11:55Z',
   )
 }

@@ -103,7 +103,9 @@ class Schedule {
       if (!this.#hasWorked && isFinal(error)) throw error
       const pauseMs = Math.min(AGAIN_MS_MAX, AGAIN_MS * 2 ** this.#failureCount)
       this.#failureCount++
-      this.#io.note(`no backup: ${error.message}; ${ageOf(this.#lastMs, environment.wallMs())}`)
+      this.#io.note(
+        `backup failed and will be retried: ${error.message}; ${ageOf(this.#lastMs, environment.wallMs())}`,
+      )
       return pauseMs
     }
   }
@@ -145,7 +147,7 @@ class Schedule {
     } catch (error) {
       // The backup that was just taken is good, and the next one is due as usual.
       if (!(error instanceof StoreError) || error.fault !== 'damaged') throw error
-      this.#io.note(`nothing is pruned: ${error.message}`)
+      this.#io.note(`old backups were not pruned: ${error.message}`)
     }
     this.#prunedMs = this.#io.environment.monotonicMs()
   }
@@ -155,13 +157,13 @@ class Schedule {
     const { metrics } = this.#options
     if (metrics === undefined) return
     const lines = [
-      '# HELP millrace_backup_last_timestamp_seconds The moment that the last good backup is of.',
+      '# HELP millrace_backup_last_timestamp_seconds Unix time of the last successful backup.',
       '# TYPE millrace_backup_last_timestamp_seconds gauge',
       `millrace_backup_last_timestamp_seconds ${(this.#lastMs ?? 0) / 1_000}`,
-      '# HELP millrace_backup_failures Tries that have failed since then.',
+      '# HELP millrace_backup_failures Failed backup attempts since the last successful backup.',
       '# TYPE millrace_backup_failures gauge',
       `millrace_backup_failures ${this.#failureCount}`,
-      '# HELP millrace_backup_partitions_behind Partitions that could not be read for it: it has what had been read before.',
+      '# HELP millrace_backup_partitions_behind Partitions that are out of date in the last backup because they were offline or unreadable.',
       '# TYPE millrace_backup_partitions_behind gauge',
       `millrace_backup_partitions_behind ${this.#behindCount}`,
     ]
@@ -169,7 +171,9 @@ class Schedule {
       await writeFile(`${metrics}.tmp`, `${lines.join('\n')}\n`)
       await rename(`${metrics}.tmp`, metrics)
     } catch (error) {
-      this.#io.note(`cannot write ${metrics}: ${error instanceof Error ? error.message : String(error)}`)
+      this.#io.note(
+        `cannot write the metrics file ${metrics}: ${error instanceof Error ? error.message : String(error)}`,
+      )
     }
   }
 
@@ -214,10 +218,10 @@ async function backupSchedule(
 /** The `backup schedule` command. */
 export function backupScheduleCommand(backup: Command, wiring: Wiring): void {
   const command = withKeepOptions(withPartialOption(withHttpOption(withPlace(backup.command('schedule')))))
-    .description('take a backup again and again, and delete old ones, until it is stopped')
-    .option('--every <length>', 'from the beginning of one to that of the next', parseLength, 10_000)
-    .option('--rate <bytes>', 'read no more than this a second, such as 50M', parseRate)
-    .option('--metrics <file>', 'a file for Prometheus that says how old the last good backup is')
+    .description('create backups at an interval and prune old ones, until stopped')
+    .option('--every <duration>', 'interval between the starts of two backups', parseLength, 10_000)
+    .option('--rate <bytes>', 'maximum bytes per second to read from the brokers, such as 50M', parseRate)
+    .option('--metrics <file>', 'write backup metrics to this file for the Prometheus textfile collector')
     .action((place: string) =>
       wiring.local(command, (io, json) =>
         backupSchedule(io, json, place, command.optsWithGlobals<ScheduleOptions>()),

@@ -65,15 +65,15 @@ async function backupList(io: Io, json: boolean, place: string, options: PlaceOp
     repository.heads((fault) => io.note(fault)),
   )
   if (json) for (const head of heads) await io.out(`${JSON.stringify(shownBackup(head))}\n`)
-  else if (heads.length === 0) io.note('there is no backup')
+  else if (heads.length === 0) io.note('no backups')
   else {
     const isPartial = heads.some(({ behindCount }) => behindCount > 0)
     const heading = [
       { title: 'BACKUP', numeric: true },
-      { title: 'TAKEN-AT', name: true },
+      { title: 'CREATED', name: true },
       { title: 'PARTITIONS', numeric: true },
       { title: 'NEW', numeric: true },
-      { title: 'IN-ALL', numeric: true },
+      { title: 'TOTAL', numeric: true },
       ...(isPartial ? [{ title: 'BEHIND' }] : []),
     ]
     const rows = heads.map((head) => [
@@ -100,15 +100,18 @@ async function backupVerify(
     ),
   ).finally(() => progress.end())
   const { backupCount, partial, packCount, byteLength, faults } = verified
-  if (backupCount === 0) throw new CliError(`there is no backup at ${place}`, EXIT_NOT_FOUND)
+  if (backupCount === 0) throw new CliError(`no backup found in ${place}`, EXIT_NOT_FOUND)
   const counts = { backups: backupCount, partial: partial.length, packs: packCount, bytes: byteLength }
-  if (json) await io.out(`${JSON.stringify({ ...counts, faults })}\n`)
+  if (json) await io.out(`${JSON.stringify({ ...counts, errors: faults })}\n`)
   else {
     for (const fault of faults) io.note(fault)
-    const outcome = faults.length === 0 ? 'all as written' : `${faults.length} faults`
-    io.note(`${backupCount} backups, ${formatBytes(byteLength)} in ${packCount} packs: ${outcome}`)
+    const outcome =
+      faults.length === 0 ? 'no errors' : `${faults.length} ${faults.length === 1 ? 'error' : 'errors'}`
+    io.note(
+      `verified ${backupCount} backups (${formatBytes(byteLength)} in ${packCount} pack files): ${outcome}`,
+    )
     const last = partial.at(-1)
-    if (last !== undefined) io.note(`${partial.length} of them are partial; the last: ${toldBehind(last)}`)
+    if (last !== undefined) io.note(`partial backups: ${partial.length}; most recent: ${toldBehind(last)}`)
   }
   return faults.length === 0 ? EXIT_OK : EXIT_FAILED
 }
@@ -132,20 +135,23 @@ async function backupPrune(
     }
   })
   if (json) for (const head of gone) await io.out(`${JSON.stringify(shownBackup(head))}\n`)
-  else if (byteLength === null) io.note(`${gone.length} backups would be deleted`)
-  else io.note(`${gone.length} backups deleted, ${formatBytes(byteLength)} freed`)
+  else if (byteLength === null) io.note(`would delete ${gone.length} backups`)
+  else io.note(`deleted ${gone.length} backups and freed ${formatBytes(byteLength)}`)
   return EXIT_OK
 }
 
 /** The `backup` commands. */
 export function backupCommands(program: Command, wiring: Wiring): void {
-  const backup = program
-    .command('backup')
-    .description('copy a whole cluster to a directory or to S3, and back')
+  const backup = program.command('backup').description('back up and restore a cluster')
   const create = withPartialOption(withHttpOption(withPlace(backup.command('create'))))
-    .description('take a backup: what was not there before is read from the brokers')
-    .option('--rate <bytes>', 'read no more than this a second, such as 50M', parseRate)
-    .option('--wait <length>', 'how long to wait for another process that writes there', parseLength, 60_000)
+    .description('create an incremental backup of the whole cluster in a directory or in S3')
+    .option('--rate <bytes>', 'maximum bytes per second to read from the brokers, such as 50M', parseRate)
+    .option(
+      '--wait <duration>',
+      'how long to wait if another process has locked the repository',
+      parseLength,
+      60_000,
+    )
     .action((place: string, options: CreateOptions) =>
       wiring.client(create, (session) => backupCreate(session, place, options)),
     )
@@ -156,22 +162,22 @@ export function backupCommands(program: Command, wiring: Wiring): void {
   )
   backupScheduleCommand(backup, wiring)
   const list = withPlace(backup.command('list'))
-    .description('list the backups at a place')
+    .description('list the backups in a repository')
     .action((place: string, options: PlaceOptions) =>
       wiring.local(list, (io, json) => backupList(io, json, place, options)),
     )
   wiring.example(list, 'millrace backup list /mnt/backups/orders')
   const check = withPlace(backup.command('verify'))
-    .description('read all backups at a place again, and compare digests')
-    .option('--quick', 'only look whether everything is there')
+    .description('verify the checksums of all backups in a repository')
+    .option('--quick', 'only check that all files exist and have the expected size')
     .action((place: string, options: PlaceOptions & { readonly quick?: boolean }) =>
       wiring.local(check, (io, json) => backupVerify(io, json, place, options)),
     )
   wiring.example(check, 'millrace backup verify /mnt/backups/orders')
   backupRestoreCommand(backup, wiring)
   const prune = withKeepOptions(withPlace(backup.command('prune')))
-    .description('delete old backups, and what only they need')
-    .option('--dry-run', 'say which, and delete nothing')
+    .description('delete the backups that no --keep option selects; the newest is always kept')
+    .option('--dry-run', 'report what would be deleted without deleting it')
     .action((place: string, options: PlaceOptions & KeepOptions & { readonly dryRun?: boolean }) =>
       wiring.local(prune, (io, json) => backupPrune(io, json, place, options)),
     )

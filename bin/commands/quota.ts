@@ -47,7 +47,11 @@ async function quotaSet(
   pairs: readonly string[],
   { name: names, dryRun = false, cluster: isOfCluster = false }: SetOptions & { readonly name: Names },
 ): Promise<number> {
-  if (names.size === 0) throw new CliError('--name or --default says whose quotas they are', EXIT_USAGE)
+  if (names.size === 0)
+    throw new CliError(
+      'specify which clients the quota applies to with --name or --default, such as --name client-id=loader',
+      EXIT_USAGE,
+    )
   const quotas = isOfCluster ? ofCluster(quotasOf(pairs)) : quotasOf(pairs)
   checkQuotas(names, quotas)
   await alterQuotas(cluster, names, quotas, { validateOnly: dryRun })
@@ -82,7 +86,7 @@ async function quotaList({ io, json, cluster }: Session): Promise<number> {
   const rows = all.flatMap(({ names, quotas }) =>
     Array.from(quotas, ([quota, value]) => [clientsText(names), quota, value]),
   )
-  const heading = [{ title: 'CLIENTS', name: true }, { title: 'QUOTA' }, { title: 'VALUE', numeric: true }]
+  const heading = [{ title: 'ENTITY', name: true }, { title: 'QUOTA' }, { title: 'VALUE', numeric: true }]
   await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   return EXIT_OK
 }
@@ -97,11 +101,11 @@ async function quotaDescribe({ io, json, cluster }: Session, names: Names): Prom
     return EXIT_OK
   }
   if (applied.length === 0) {
-    io.note('no quota applies')
+    io.note('no quota applies to this client')
     return EXIT_OK
   }
   const rows = applied.map(({ quota, value, entity }) => [quota, value, clientsText(entity)])
-  const heading = [{ title: 'QUOTA', name: true }, { title: 'VALUE', numeric: true }, { title: 'FROM' }]
+  const heading = [{ title: 'QUOTA', name: true }, { title: 'VALUE', numeric: true }, { title: 'SOURCE' }]
   await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   return EXIT_OK
 }
@@ -140,13 +144,16 @@ function quotasOf(pairs: readonly string[]): ReadonlyMap<string, number | null> 
       parsePairs(pairs).map(([quota, text]) => {
         const value = text === NONE ? null : Number(text)
         if (text.trim() === '' || Number.isNaN(value))
-          throw new CliError(`${quota} is a number without a unit, or ${NONE}; not '${text}'`, EXIT_USAGE)
+          throw new CliError(
+            `invalid value '${text}' for ${quota}: expected a number without a unit, or ${NONE}`,
+            EXIT_USAGE,
+          )
         return [quota, value]
       }),
     )
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error
-    throw new CliError(`quotas are given as QUOTA=NUMBER, and taken back as QUOTA=${NONE}`, EXIT_USAGE)
+    throw new CliError(`expected QUOTA=NUMBER to set a quota, or QUOTA=${NONE} to remove it`, EXIT_USAGE)
   }
 }
 
@@ -157,7 +164,10 @@ function ofCluster(quotas: ReadonlyMap<string, number | null>): ReadonlyMap<stri
     Array.from(quotas, ([quota, value]) => {
       const name = OF_CLUSTER.get(quota)
       if (name === undefined)
-        throw new CliError(`${quota} is no quota of the whole cluster: those are ${known}`, EXIT_USAGE)
+        throw new CliError(
+          `${quota} cannot be set cluster-wide; --cluster supports only ${known}`,
+          EXIT_USAGE,
+        )
       return [name, value]
     }),
   )
@@ -176,9 +186,9 @@ function checkQuotas(names: Names, quotas: ReadonlyMap<string, number | null>): 
     if (value === null || known.includes(quota)) continue
     const isOfOthers = (QUOTAS[others] as readonly string[]).includes(quota)
     const advice = isOfOthers
-      ? `it is one of ${others} (${NAMED_BY[others]})`
-      : `there are ${known.join(', ')}`
-    throw new CliError(`${quota} is no quota of ${whose}: ${advice}`, EXIT_USAGE)
+      ? `this quota applies to ${others} (use ${NAMED_BY[others]})`
+      : `expected one of ${known.join(', ')}`
+    throw new CliError(`${quota} is not a valid quota for ${whose}: ${advice}`, EXIT_USAGE)
   }
 }
 
@@ -199,7 +209,11 @@ function collectDefault(text: string, before: Given = []): Given {
 function namesOf(given: Given): Names {
   const names = new Map<QuotaKind, string | null>()
   for (const [kind, name] of given) {
-    if (names.has(kind)) throw new CliError(`${kind} is there twice: name one at a time`, EXIT_USAGE)
+    if (names.has(kind))
+      throw new CliError(
+        `${kind} was specified twice; give only one --name or --default per entity type`,
+        EXIT_USAGE,
+      )
     names.set(kind, name)
   }
   return names
@@ -207,20 +221,31 @@ function namesOf(given: Given): Names {
 
 function checkedKind(kind: string): QuotaKind {
   if (isQuotaKind(kind)) return kind
-  throw new InvalidArgumentError(`clients are told apart by ${KINDS_HELP}.`)
+  throw new InvalidArgumentError(`expected the entity type ${KINDS_HELP}.`)
 }
 
 /** The `quota` group of commands. */
 export function quotaCommands(program: Command, wiring: Wiring): void {
-  const quota = program.command('quota').description('show and change how much clients may have')
+  const quota = program.command('quota').description('manage client quotas')
   const set = quota
     .command('set')
-    .description('give clients quotas, or take them back, all or none')
-    .argument('<quota=value...>', `what to set; ${NONE} takes it back`)
-    .option('--name <kind=name>', `whose they are: ${KINDS_HELP}; repeatable`, collectName)
-    .option('--default <kind>', 'of all of this kind that have none of their own; repeatable', collectDefault)
-    .option('--cluster', 'over all brokers together, not over each by itself')
-    .option('--dry-run', 'let the broker check it, and change nothing')
+    .description('set or remove quotas for a user, client ID or IP address')
+    .argument(
+      '<quota=value...>',
+      `quotas to set, such as producer_byte_rate=1000000; the value ${NONE} removes a quota`,
+    )
+    .option(
+      '--name <type=name>',
+      `entity that the quota applies to; type is ${KINDS_HELP}; repeatable`,
+      collectName,
+    )
+    .option(
+      '--default <type>',
+      `set the default quota for an entity type: ${KINDS_HELP}; repeatable`,
+      collectDefault,
+    )
+    .option('--cluster', 'enforce the byte rate across all brokers combined instead of per broker')
+    .option('--dry-run', 'validate the change without applying it')
     .action((pairs: string[], options: SetOptions & { name?: Given; default?: Given }) =>
       wiring.client(set, (session) => {
         const name = namesOf([...(options.name ?? []), ...(options.default ?? [])])
@@ -241,8 +266,8 @@ export function quotaCommands(program: Command, wiring: Wiring): void {
   wiring.example(list, 'millrace quota list')
   const describe = quota
     .command('describe')
-    .description('show the quotas that a client is held to')
-    .option('--name <kind=name>', `the client: ${KINDS_HELP}; repeatable`, collectName)
+    .description('show the effective quotas of a client and where each is configured')
+    .option('--name <type=name>', `identity of the client; type is ${KINDS_HELP}; repeatable`, collectName)
     .action(({ name = [] }: { name?: Given }) =>
       wiring.client(describe, (session) => quotaDescribe(session, namesOf(name))),
     )

@@ -35,7 +35,7 @@ async function roleList(io: Io, json: boolean, { prefix, count, ...options }: Li
     const rows = roles.map(({ name, members }) => [name, members.join(', ') || '-'])
     await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   }
-  if (hasMore) io.note(`there are more: --count shows more than ${count}`)
+  if (hasMore) io.note(`showing the first ${count} roles; use --count to show more`)
   return EXIT_OK
 }
 
@@ -59,30 +59,30 @@ async function changeEach(
 
 /** The `role` group of commands. */
 export function roleCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('role').description('roles: rules that several users have')
+  const group = program.command('role').description('manage roles, which share ACLs between users')
   const list = withHttpOption(group.command('list').alias('ls'))
-    .description('list roles and who has them')
-    .option('--prefix <text>', 'only those whose names begin with it', '')
-    .option('--count <number>', 'show so many at most', parseCount, 100)
+    .description('list roles and their members')
+    .option('--prefix <text>', 'show only roles whose names start with this prefix', '')
+    .option('--count <count>', 'maximum number of roles to show', parseCount, 100)
     .action((options: ListOptions) => wiring.local(list, (io, json) => roleList(io, json, options)))
   wiring.example(list, 'millrace role list')
   for (const [word, method, description] of [
     ['create', 'PUT', 'create roles'],
-    ['delete', 'DELETE', 'delete roles with their rules'],
+    ['delete', 'DELETE', 'delete roles and their ACLs'],
   ] as const) {
     const command = withHttpOption(group.command(`${word} <role...>`))
       .description(description)
       .action((roles: readonly string[], options: HttpOption) =>
         wiring.local(command, (io, json) => {
-          const changes = roles.map((role) => [[role], `${word}d the role ${role}`] as const)
+          const changes = roles.map((role) => [[role], `${word}d role ${role}`] as const)
           return changeEach(io, json, options, method, changes)
         }),
       )
     wiring.example(command, `millrace role ${word} reader`)
   }
   for (const [word, method, description, note] of [
-    ['grant', 'PUT', 'give a role to users', 'has now the role'],
-    ['revoke', 'DELETE', 'take a role from users', 'has no longer the role'],
+    ['grant', 'PUT', 'grant a role to users', 'now has role'],
+    ['revoke', 'DELETE', 'revoke a role from users', 'no longer has role'],
   ] as const) {
     const command = withHttpOption(group.command(`${word} <role> <user...>`))
       .description(description)

@@ -39,14 +39,17 @@ async function securityInit(
   const broker: SecuredBroker = { number, hosts }
   const settings = parseProperties(files.read('broker.properties') ?? '')
   if (number > 1 && settings.size === 0)
-    throw new CliError(`there is no first broker in ${files.directory}: make it without --broker`, EXIT_USAGE)
+    throw new CliError(
+      `${files.directory} has no broker.properties for the first broker; run 'millrace security init' without --broker first`,
+      EXIT_USAGE,
+    )
   await makeCertificates(io, files, broker, host)
   const firstUsers = await makeAdmin(io, files, broker, settings.get('security.bootstrap.users'))
   const join = number === 1 ? null : (settings.get('peer.advertised.listener') ?? null)
   const { directory } = files
   files.make(brokerFile(number, 'properties'), brokerProperties({ directory, broker, firstUsers, join }))
   for (const path of files.made) await io.out(json ? `${JSON.stringify({ file: path })}\n` : `${path}\n`)
-  if (files.made.length === 0) io.note('all of it is there already')
+  if (files.made.length === 0) io.note('all certificates and config files already exist; nothing was changed')
   else if (!json) tellNext(io, files, broker)
   return EXIT_OK
 }
@@ -71,30 +74,41 @@ async function makeAdmin(
 
 function tellNext(io: Io, { directory }: SecretFiles, broker: SecuredBroker): void {
   const shown = relative('', directory) || directory
-  io.note(`start it:  millrace start --config ${join(shown, brokerFile(broker.number, 'properties'))}`)
+  io.note(
+    `start the broker:  millrace start --config ${join(shown, brokerFile(broker.number, 'properties'))}`,
+  )
   if (broker.number === 1)
-    io.note(`use it:    millrace --command-config ${join(shown, 'client.properties')} topic list`)
+    io.note(`connect as admin:  millrace --command-config ${join(shown, 'client.properties')} topic list`)
 }
 
 function parseHost(text: string, before: readonly string[] = []): readonly string[] {
   if (!/^[\w.-]+$/.test(text) && isIP(text) === 0)
-    throw new InvalidArgumentError('it must be the name of a host or an IP address.')
+    throw new InvalidArgumentError('expected a host name or an IP address.')
   return [...before, text]
 }
 
 /** The `security` group of commands. */
 export function securityCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('security').description('what a secure broker needs')
+  const group = program.command('security').description('set up TLS and authentication')
   const init = group
     .command('init')
-    .description('make certificates, an admin, and the settings of a secure broker and its clients')
-    .option('--dir <directory>', 'where they are put; what is there already stays as it is', SECURITY_DEFAULT)
+    .description('generate TLS certificates, an admin user, and config files for a broker and its clients')
+    .option(
+      '--dir <directory>',
+      'output directory; existing files are kept, but a broker certificate that expires within 30 days is renewed',
+      SECURITY_DEFAULT,
+    )
     .option(
       '--host <name>',
-      'a name or address by which others reach the broker, the first one is told to clients; repeatable (default: as before, at first only this machine reaches it)',
+      "host name or IP address for the broker's certificate; the first is advertised to clients; repeatable (default: the previous hosts, or localhost only)",
       parseHost,
     )
-    .option('--broker <number>', 'make another broker of the same cluster, from 2', parseCount, 1)
+    .option(
+      '--broker <id>',
+      'node ID of the broker to generate files for; use 2 or higher to add a broker to the cluster',
+      parseCount,
+      1,
+    )
     .action((options: InitOptions) => wiring.local(init, (io, json) => securityInit(io, json, options)))
   wiring.example(
     init,

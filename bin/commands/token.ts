@@ -31,7 +31,7 @@ async function tokenCreate(session: Session, options: CreateOptions): Promise<nu
   }
   await io.out(`username  ${token.id}\npassword  ${password}\n`)
   io.note(
-    `whoever logs in with it by SCRAM, as a token (tokenauth=true), is ${token.owner}; it must be renewed before ${timeText(token.expiresMs)}`,
+    `this token authenticates as ${token.owner} (use SCRAM with tokenauth=true); it expires at ${timeText(token.expiresMs)} unless renewed`,
   )
   return EXIT_OK
 }
@@ -44,7 +44,7 @@ async function tokenList({ io, json, cluster }: Session): Promise<number> {
     return EXIT_OK
   }
   if (tokens.length === 0) {
-    io.note('no tokens')
+    io.note('no delegation tokens')
     return EXIT_OK
   }
   const rows = tokens.map((token) => [
@@ -59,7 +59,7 @@ async function tokenList({ io, json, cluster }: Session): Promise<number> {
     { title: 'OWNER', name: true },
     { title: 'RENEWERS' },
     { title: 'EXPIRES' },
-    { title: 'RENEWED UNTIL AT MOST' },
+    { title: 'RENEWABLE-UNTIL' },
   ]
   await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   return EXIT_OK
@@ -91,7 +91,7 @@ function factsOf({ id, owner, renewers, issuedMs, expiresMs, endsMs }: Delegatio
     renewers,
     issued: timeText(issuedMs),
     expires: timeText(expiresMs),
-    ends: timeText(endsMs),
+    renewableUntil: timeText(endsMs),
   }
 }
 
@@ -104,43 +104,47 @@ function durationOf(option: string, text: string | undefined): number | null {
   if (text === undefined) return null
   const durationMs = parseDuration(text)
   if (durationMs === null || durationMs === 0)
-    throw new CliError(`${option} takes a duration such as 12h or 7d: not '${text}'`, EXIT_USAGE)
+    throw new CliError(`invalid ${option} '${text}': expected a duration such as 12h or 7d`, EXIT_USAGE)
   return durationMs
 }
 
 /** The `token` group of commands. */
 export function tokenCommands(program: Command, wiring: Wiring): void {
-  const token = program
-    .command('token')
-    .description('make, list, renew and end delegation tokens: logins for some days that stand for a user')
+  const token = program.command('token').description('manage delegation tokens')
   const create = token
     .command('create')
-    .description('make a token, and print its username and password')
-    .option('--owner <user>', 'make it for another user, which needs the right to')
-    .option('--renewer <user...>', 'let these users renew and end it too')
+    .description('create a delegation token and print its username and password')
+    .option(
+      '--owner <user>',
+      'create the token for another user; requires create-tokens permission on that user',
+    )
+    .option('--renewer <user...>', 'other users who can renew or expire the token')
     .option(
       '--lifetime <duration>',
-      'let no renewal go beyond this time from now (default: as the broker has it)',
+      "maximum lifetime, including renewals (default: the broker's delegation.token.max.lifetime.ms)",
     )
     .action((options: CreateOptions) => wiring.client(create, (session) => tokenCreate(session, options)))
   wiring.example(create, 'millrace token create --renewer scheduler --lifetime 2d')
   const list = token
     .command('list')
     .alias('ls')
-    .description('list the tokens that you may see')
+    .description('list the delegation tokens that you own, can renew or can describe')
     .action(() => wiring.client(list, tokenList))
   wiring.example(list, 'millrace token list')
   const renew = token
     .command('renew <token...>')
-    .description('let tokens live on')
-    .option('--for <duration>', 'for so long from now (default, and at most: as the broker has it)')
+    .description('extend the expiry time of delegation tokens')
+    .option(
+      '--for <duration>',
+      "new lifetime from now (default and maximum: the broker's delegation.token.expiry.time.ms)",
+    )
     .action((ids: string[], options: { readonly for?: string }) =>
       wiring.client(renew, (session) => tokenRenew(session, ids, options.for)),
     )
   wiring.example(renew, 'millrace token renew Gg1xP3nZQ8mFh2yV5wKc7A --for 12h')
   const expire = token
     .command('expire <token...>')
-    .description('end tokens now')
+    .description('expire delegation tokens immediately')
     .action((ids: string[]) => wiring.client(expire, (session) => tokenExpire(session, ids)))
   wiring.example(expire, 'millrace token expire Gg1xP3nZQ8mFh2yV5wKc7A')
 }

@@ -20,7 +20,7 @@ async function userDelete(session: Session, names: readonly string[]): Promise<n
   const { sasl } = commandConfigOf(io).security
   if (sasl !== undefined && 'username' in sasl && names.includes(sasl.username))
     throw new CliError(
-      `you are logged in as ${sasl.username}, and there may be nobody else who can add users: have another user delete it`,
+      `cannot delete ${sasl.username} while you are logged in as that user, because it could lock you out; log in as another user`,
       EXIT_USAGE,
     )
   return forEachName(session, names, async (name) => {
@@ -36,10 +36,12 @@ async function tellRemains(session: Session, user: string): Promise<void> {
   const { io } = session
   try {
     for await (const { what, command } of remainsOf(session, user))
-      io.note(`${what} for a later ${user}; to remove: millrace ${command.map(shellWord).join(' ')}`)
+      io.note(
+        `${what} would apply to a new user named ${user}; to remove: millrace ${command.map(shellWord).join(' ')}`,
+      )
   } catch (error) {
     if (!(error instanceof ClientError || error instanceof CliError)) throw error
-    io.note(`there may be more that stays for a later ${user}, which could not be seen: ${error.message}`)
+    io.note(`could not check for leftover ACLs, roles or quotas of deleted user ${user}: ${error.message}`)
   }
 }
 
@@ -56,10 +58,10 @@ async function* remainsOf({ cluster, io }: Session, user: string): AsyncGenerato
       name === null ? ['--default', kind] : ['--name', `${kind}=${name}`],
     )
     const none = Array.from(quotas.keys(), (quota) => `${quota}=none`)
-    yield { what: 'quotas stay', command: ['quota', 'set', ...none, ...whose.flat()] }
+    yield { what: 'leftover quotas', command: ['quota', 'set', ...none, ...whose.flat()] }
   }
   const principal = `User:${user}`
-  const rules: Remains = { what: 'rules stay', command: ['acl', 'remove', principal] }
+  const rules: Remains = { what: 'leftover ACLs', command: ['acl', 'remove', principal] }
   let isTold = false
   try {
     isTold = await hasRules(cluster, principal)
@@ -75,7 +77,7 @@ async function* remainsOf({ cluster, io }: Session, user: string): AsyncGenerato
   const { things: roles } = await listRoles(http, Number.POSITIVE_INFINITY)
   for (const { name, members } of roles)
     if (members.includes(user))
-      yield { what: `the role ${name} stays`, command: ['role', 'revoke', name, user] }
+      yield { what: `leftover role ${name}`, command: ['role', 'revoke', name, user] }
 }
 
 /** A word as a shell takes it. */
@@ -87,7 +89,9 @@ function shellWord(text: string): string {
 export function userDeleteCommand(group: Command, wiring: Wiring): void {
   const remove = group
     .command('delete <name...>')
-    .description('delete users, and tell what stays of them')
+    .description(
+      'delete users with their API keys and tokens, and list the ACLs, roles and quotas that remain',
+    )
     .action((names: string[]) => wiring.client(remove, (session) => userDelete(session, names)))
   wiring.example(remove, 'millrace user delete alice')
 }

@@ -20,7 +20,10 @@ interface PasswordOptions {
 /** `user add`: a user who can log in by every mechanism with a password. */
 async function userAdd(session: Session, name: string, options: PasswordOptions): Promise<number> {
   if (await isUser(session.cluster, name))
-    throw new CliError(`there is a user ${name} already: user passwd gives a new password`, EXIT_FAILED)
+    throw new CliError(
+      `user ${name} already exists; use 'millrace user passwd' to change the password`,
+      EXIT_FAILED,
+    )
   return await told(session, name, 'added', await givePassword(session, name, SCRAM_MECHANISMS, options))
 }
 
@@ -70,7 +73,7 @@ async function userList({ io, json, cluster }: Session): Promise<number> {
     return EXIT_OK
   }
   const rows = users.map(({ name, iterations }) => [name, [...iterations.keys()].join(', ')])
-  const heading = [{ title: 'USER', name: true }, { title: 'LOGS IN BY' }]
+  const heading = [{ title: 'USER', name: true }, { title: 'MECHANISMS' }]
   await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   return EXIT_OK
 }
@@ -104,20 +107,18 @@ async function told(
 function withPasswordOptions(command: Command): Command {
   const files = new Option(
     '--files <directory>',
-    'make the password up, and write the files by which clients log in with it: hand the directory to the user',
+    'generate a random password and write ready-to-use client config files to this directory',
   )
   return command
-    .option('--password-file <file>', 'take the password from the first line of this file')
+    .option('--password-file <file>', 'read the password from the first line of this file')
     .addOption(files.conflicts('passwordFile'))
 }
 
 /** The `user` group of commands. */
 export function userCommands(program: Command, wiring: Wiring): void {
-  const user = program.command('user').description('add, list and delete users, and change their passwords')
+  const user = program.command('user').description('manage users and passwords')
   const add = withPasswordOptions(user.command('add <name>'))
-    .description(
-      'add a user, with a password that is typed, piped in or in a file, or with files for its clients',
-    )
+    .description('add a user; the password is prompted for or read from stdin unless an option provides it')
     .action((name: string, options: PasswordOptions) =>
       wiring.client(add, (session) => userAdd(session, name, options)),
     )
@@ -129,11 +130,11 @@ export function userCommands(program: Command, wiring: Wiring): void {
   const list = user
     .command('list')
     .alias('ls')
-    .description('list all users, and how they can log in')
+    .description('list users and their SCRAM mechanisms')
     .action(() => wiring.client(list, userList))
   wiring.example(list, 'millrace user list')
   const passwd = withPasswordOptions(user.command('passwd <name>'))
-    .description('give a user a new password')
+    .description("change a user's password")
     .action((name: string, options: PasswordOptions) =>
       wiring.client(passwd, (session) => userPasswd(session, name, options)),
     )

@@ -97,7 +97,11 @@ class BackupRun {
     const cut = await this.#copied(previous)
     const backup = await this.#backupOf(cut, previous)
     await this.#assertThere(backup.packs)
-    if (!lock.isHeld) throw new StoreError('locked', `another process writes to ${repository.store.url} now`)
+    if (!lock.isHeld)
+      throw new StoreError(
+        'locked',
+        `lost the lock on backup repository ${repository.store.url}; another process is writing to it`,
+      )
     await repository.commit(backup)
     return backup
   }
@@ -108,7 +112,7 @@ class BackupRun {
     if (lost !== undefined)
       throw new StoreError(
         'missing',
-        `${lost}, and a backup here would lack its records: begin at another place`,
+        `${lost}, so new backups in this repository would be incomplete; back up to a new repository`,
       )
   }
 
@@ -129,7 +133,7 @@ class BackupRun {
       if (previous !== null && previous.clusterId !== cut.clusterId)
         throw new StoreError(
           'refused',
-          `${repository.store.url} has the backups of cluster ${previous.clusterId}, not of ${cut.clusterId}: give each cluster a place of its own`,
+          `repository ${repository.store.url} holds backups of cluster ${previous.clusterId}, but this is cluster ${cut.clusterId}; use a separate repository for each cluster`,
         )
       const compacted = await source.tombstoneMs([...new Set(cut.partitions.map(({ topic }) => topic))])
       for (const topic of compacted.keys()) this.#compacted.add(topic)
@@ -218,7 +222,9 @@ class BackupRun {
       for (const partition of await this.#overtaken(read))
         moved.set(
           partition,
-          new MovedError(`${partition.topic} [${partition.partition}] was compacted while it was read`),
+          new MovedError(
+            `partition ${partition.topic} [${partition.partition}] was compacted while the backup was reading it`,
+          ),
         )
       return moved
     } catch (error) {

@@ -72,7 +72,8 @@ export class ClientSource implements ClusterSource {
       if (read === 'ended') return
       if (read === null) {
         emptyCount++
-        if (emptyCount === EMPTY_MAX) throw new MovedError(`${nameOf(partition)} has no records at ${at}`)
+        if (emptyCount === EMPTY_MAX)
+          throw new MovedError(`partition ${nameOf(partition)} returned no records at offset ${at}`)
         continue
       }
       emptyCount = 0
@@ -96,8 +97,9 @@ export class ClientSource implements ClusterSource {
       const answer = await this.#cluster.onNode(leader, 'Fetch', body, options)
       throwOnError(answer.errorCode, 'fetch')
       const outcome = fetchOutcomes([entry], answer, 0).get(partitionKey(topic, entry.partition))
-      if (outcome === undefined) throw new MovedError(`${nameOf(partition)} is not at broker ${leader}`)
-      throwOnError(outcome.errorCode, `read ${nameOf(partition)} at ${offset}`)
+      if (outcome === undefined)
+        throw new MovedError(`partition ${nameOf(partition)} is no longer on broker ${leader}`)
+      throwOnError(outcome.errorCode, `read ${nameOf(partition)} at offset ${offset}`)
       return outcome.bytes
     } catch (error) {
       throw asMoved(error)
@@ -114,7 +116,7 @@ export class ClientSource implements ClusterSource {
       const answer = await this.#cluster.onNode(leader, 'OffsetForLeaderEpoch', body)
       const found = answer.topics[0]?.partitions[0]
       if (found === undefined || found.errorCode === ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION) return null
-      throwOnError(found.errorCode, `find the end of an epoch of ${topic} [${partition}]`)
+      throwOnError(found.errorCode, `find the end offset of a leader epoch of ${topic} [${partition}]`)
       return found.leaderEpoch === epoch ? found.endOffset : null
     } catch (error) {
       throw asMoved(error)
@@ -168,7 +170,9 @@ function batchesWithin(partition: CutPartition, bytes: Buffer, from: number): Re
     const fault = checkBatchShape(bytes, position, bytes.length)
     if (fault === 'truncated') break
     if (fault !== null || !checkBatchCrc(bytes, position))
-      throw new MovedError(`a batch of ${nameOf(partition)} at ${to} came damaged`)
+      throw new MovedError(
+        `received a corrupt record batch from partition ${nameOf(partition)} at offset ${to}`,
+      )
     if (batchBaseOffset(bytes, position) >= partition.endOffset) {
       if (position === 0) return 'ended'
       break

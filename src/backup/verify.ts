@@ -81,7 +81,7 @@ function gapsOf(backup: Backup, extents: ReadonlyMap<string, readonly Extent[]>)
       // The first one may begin before the log does by now.
       if (extent.from < end && end > owner.startOffset)
         faults.push(
-          `backup ${backup.sequence} has records of ${owner.topic} [${owner.partition}] twice, or out of order: from ${extent.from} on`,
+          `backup ${backup.sequence} has duplicate or out-of-order records in ${owner.topic} [${owner.partition}] from offset ${extent.from}`,
         )
       else if (extent.from <= end) ends.set(keyOf(extent), extent.to)
     }
@@ -89,7 +89,7 @@ function gapsOf(backup: Backup, extents: ReadonlyMap<string, readonly Extent[]>)
     const end = ends.get(keyOf(partition))!
     if (end !== partition.endOffset)
       faults.push(
-        `backup ${backup.sequence} lacks records of ${partition.topic} [${partition.partition}] from ${end} on`,
+        `backup ${backup.sequence} is missing records of ${partition.topic} [${partition.partition}] from offset ${end}`,
       )
   }
   return faults

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { uuidToString } from '../../src/base/uuid.ts'
 import { METADATA_TOPIC, METADATA_TOPIC_ID } from '../../src/broker/metadata/internal-topics.ts'
-import type { Cut } from '../../src/http-client/generated/paths.ts'
+import type { Snapshot } from '../../src/http-client/generated/paths.ts'
 import { ERROR_CODES } from '../../src/protocol/error-codes.ts'
 import { batchOf, createTopics, fetchOne, produce } from '../support/data-requests.ts'
 import { describedFetch } from '../support/described-fetch.ts'
@@ -23,11 +23,11 @@ beforeAll(async () => {
 }, 20_000)
 afterAll(() => Promise.all(brokers.map((broker) => broker.stop())))
 
-async function takeCut(broker = brokers[0]!): Promise<Cut> {
-  const response = await asked(`${broker.httpUrl}/v1/backups/cuts`, { method: 'POST' })
+async function takeCut(broker = brokers[0]!): Promise<Snapshot> {
+  const response = await asked(`${broker.httpUrl}/v1/backups/snapshots`, { method: 'POST' })
   const body: unknown = await response.json()
   expect(response.status, JSON.stringify(body)).toBe(200)
-  return body as Cut
+  return body as Snapshot
 }
 
 /** Produces wherever the partition is led; resolves to the offset. */
@@ -39,21 +39,21 @@ async function written(index: number): Promise<number> {
     }
 }
 
-const endsOf = ({ partitions }: Cut): number[] =>
+const endsOf = ({ partitions }: Snapshot): number[] =>
   partitions
     .filter(({ topic }) => topic === 'chain')
     .sort((a, b) => a.partition - b.partition)
-    .map(({ endOffset }) => endOffset)
+    .map((one) => one.end_offset)
 
 describe('a cut of three brokers', () => {
   it('has every partition with its leader, the metadata log too, whoever is asked', async () => {
     for (const broker of brokers) {
       const cut = await takeCut(broker)
-      expect(cut.clusterId).toBe(broker.broker.clusterId)
+      expect(cut.cluster_id).toBe(broker.broker.clusterId)
       expect(endsOf(cut)).toHaveLength(3)
       const metadata = cut.partitions.find(({ topic }) => topic === METADATA_TOPIC)
-      expect(metadata).toMatchObject({ topicId: uuidToString(METADATA_TOPIC_ID), partition: 0 })
-      expect(metadata!.endOffset).toBeGreaterThan(0)
+      expect(metadata).toMatchObject({ topic_id: uuidToString(METADATA_TOPIC_ID), partition: 0 })
+      expect(metadata!.end_offset).toBeGreaterThan(0)
     }
   })
 
@@ -64,7 +64,7 @@ describe('a cut of three brokers', () => {
       for (; !isOver; count++) await written(count % 3)
       return count
     })()
-    const cuts: Cut[] = []
+    const cuts: Snapshot[] = []
     while (cuts.length < 20) cuts.push(await takeCut(brokers[cuts.length % 3]))
     isOver = true
     expect(await writing).toBeGreaterThan(20)
@@ -78,7 +78,11 @@ describe('a cut of three brokers', () => {
 describe('the metadata log', () => {
   it('is read as any partition is where the cut says, by name and by id', async () => {
     const cut = await takeCut()
-    const { leader, startOffset, endOffset } = cut.partitions.find(({ topic }) => topic === METADATA_TOPIC)!
+    const {
+      leader,
+      start_offset: startOffset,
+      end_offset: endOffset,
+    } = cut.partitions.find(({ topic }) => topic === METADATA_TOPIC)!
     const client = clients[brokers.findIndex(({ broker }) => broker.nodeId === leader)]!
     const byName = await fetchOne(client, METADATA_TOPIC, { fetchOffset: startOffset })
     expect(byName).toMatchObject({ errorCode: 0, highWatermark: endOffset })
@@ -100,7 +104,7 @@ it('who may not do what brokers do takes no cut, and finds no metadata log', asy
     'allow.everyone.if.no.acl.found': 'true',
   })
   const client = await broker.connect()
-  const post = () => asked(`${broker.httpUrl}/v1/backups/cuts`, { method: 'POST' })
+  const post = () => asked(`${broker.httpUrl}/v1/backups/snapshots`, { method: 'POST' })
   expect((await fetchOne(client, METADATA_TOPIC, { fetchOffset: 0 })).errorCode).toBe(ERROR_CODES.NONE)
   expect((await post()).status).toBe(200)
   const rule = {
@@ -122,8 +126,10 @@ it('every broker says how far all leaders have compacted what is in a cut', asyn
   const cut = await takeCut()
   for (const broker of brokers) {
     const response = await asked(`${broker.httpUrl}/v1/backups/compactions`)
-    const { partitions } = (await response.json()) as { partitions: { topicId: string; partition: number }[] }
-    for (const { topicId, partition, leaderEpoch } of cut.partitions)
-      expect(partitions).toContainEqual({ topicId, partition, leaderEpoch, compactedTo: 0 })
+    const { partitions } = (await response.json()) as {
+      partitions: { topic_id: string; partition: number }[]
+    }
+    for (const { topic_id, partition, leader_epoch } of cut.partitions)
+      expect(partitions).toContainEqual({ topic_id, partition, leader_epoch, compacted_to: 0 })
   }
 })

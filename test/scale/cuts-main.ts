@@ -78,13 +78,13 @@ for (let part = 0; part < 6; part++) {
   const isCut = part % 2 === 1
   for (let leftMs = PART_S * 1000; leftMs > 0; leftMs = endMs - performance.now()) {
     if (isCut) {
-      const response = await fetch(`http://127.0.0.1:${ports[3]}/v1/backups/cuts`, { method: 'POST' })
+      const response = await fetch(`http://127.0.0.1:${ports[3]}/v1/backups/snapshots`, { method: 'POST' })
       const cut = (await response.json()) as {
-        readonly heldMs: number
+        readonly pause_ms: number
         readonly partitions: readonly unknown[]
       }
       if (response.status !== 200) throw new Error(JSON.stringify(cut))
-      held.push(cut.heldMs)
+      held.push(cut.pause_ms)
     }
     await sleep(Math.min(CUT_EVERY_MS, Math.max(0, endMs - performance.now())))
   }

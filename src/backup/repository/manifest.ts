@@ -120,9 +120,13 @@ export function decodeHead(
 ): { readonly head: BackupHead; readonly end: number; readonly bodyDigest: string } {
   const end = bytes.indexOf('\n') + 1
   const { format, bodyDigest, headDigest, ...head } = lineOf(bytes.toString('utf8', 0, end), name)
-  if (format > FORMAT) throw new StoreError('refused', `${name} is of a newer release`)
+  if (format > FORMAT)
+    throw new StoreError(
+      'refused',
+      `${name} was written by a newer version of Millrace; upgrade to read this backup`,
+    )
   if (format !== FORMAT || (headDigest !== undefined && headDigest !== headDigestOf(head)))
-    throw new StoreError('damaged', `${name} is damaged: its first line has another digest`)
+    throw new StoreError('damaged', `${name} is corrupt: header checksum mismatch`)
   return { head, end, bodyDigest }
 }
 
@@ -138,7 +142,7 @@ function lineOf(text: string, name: string): HeadLine {
   try {
     return { ...JSON.parse(text) }
   } catch (error) {
-    throw new StoreError('damaged', `${name} is no backup of Millrace`, { cause: error })
+    throw new StoreError('damaged', `${name} is not a Millrace backup manifest`, { cause: error })
   }
 }
 
@@ -146,8 +150,7 @@ function lineOf(text: string, name: string): HeadLine {
 export function decodeBackup(bytes: Buffer, name: string): Backup {
   const { head, end, bodyDigest } = decodeHead(bytes, name)
   const body = bytes.subarray(end)
-  if (digestOf(body) !== bodyDigest)
-    throw new StoreError('damaged', `${name} is damaged: it has another digest`)
+  if (digestOf(body) !== bodyDigest) throw new StoreError('damaged', `${name} is corrupt: checksum mismatch`)
   const { topics, packs, sweptAtMs } = JSON.parse(gunzipSync(body).toString()) as {
     readonly topics: [topic: string, topicId: string, rows: Row[]][]
     readonly packs: PackRef[]

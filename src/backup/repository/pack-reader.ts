@@ -33,7 +33,10 @@ export class PackReader {
       const window = await this.#windowAt(at)
       const bytes = window.bytes.subarray(at - window.position, end - window.position)
       if (bytes.length === 0)
-        throw new StoreError('damaged', `${this.#store.url}/${PACKS}${this.#pack.name} is cut off`)
+        throw new StoreError(
+          'damaged',
+          `backup file ${this.#store.url}/${PACKS}${this.#pack.name} is truncated`,
+        )
       hash.update(bytes)
       at += bytes.length
       if (held !== null) yield held

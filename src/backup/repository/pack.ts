@@ -128,7 +128,7 @@ export class PackWriter {
 
   /** Gives the pack up: nothing of it is to stay. */
   async abandon(): Promise<void> {
-    this.#channel.fail(new StoreError('unavailable', 'the backup was given up'))
+    this.#channel.fail(new StoreError('unavailable', 'the backup was aborted'))
     await this.#stored.catch(() => {})
   }
 }
@@ -136,7 +136,7 @@ export class PackWriter {
 /** The extents of a pack, in their order. @throws StoreError `damaged` where they are not what was written */
 export async function readExtents(store: ObjectStore, pack: PackRef): Promise<Extent[]> {
   const index = await store.get(`${PACKS}${pack.name}`, pack.byteLength, pack.indexLength)
-  if (digestOf(index) !== pack.indexDigest) throw damaged(store, pack, 'its list of records')
+  if (digestOf(index) !== pack.indexDigest) throw damaged(store, pack, 'its index')
   const rows = JSON.parse(gunzipSync(index).toString()) as Row[]
   return rows.map(([topicId, partition, from, to, position, byteLength, digest]) => ({
     ...{ topicId, partition, from, to, position, byteLength, digest },
@@ -145,7 +145,10 @@ export async function readExtents(store: ObjectStore, pack: PackRef): Promise<Ex
 
 /** The error for a part of a pack that is not what was written. */
 export function damaged(store: ObjectStore, pack: PackRef, what: string): StoreError {
-  return new StoreError('damaged', `${store.url}/${PACKS}${pack.name} is damaged: ${what} has another digest`)
+  return new StoreError(
+    'damaged',
+    `${store.url}/${PACKS}${pack.name} is corrupt: checksum mismatch in ${what}`,
+  )
 }
 
 export function digestOf(bytes: Buffer): string {

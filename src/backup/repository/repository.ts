@@ -44,7 +44,10 @@ async function unlessDamaged<Result>(
   } catch (error) {
     if (!(error instanceof StoreError) || error.fault !== 'damaged') throw error
     if (onDamaged === undefined)
-      throw new StoreError('damaged', `${error.message}. No other backup needs it: without it, all goes on`)
+      throw new StoreError(
+        'damaged',
+        `${error.message}. Delete this file to continue; no other backup depends on it`,
+      )
     onDamaged(error.message)
     return null
   }
@@ -102,7 +105,7 @@ export class Repository {
       const key = backupKey(sequence)
       const byteLength = lengths.get(key)
       if (byteLength === undefined)
-        throw new StoreError('missing', `${this.#nameOf(key)} was deleted meanwhile`)
+        throw new StoreError('missing', `backup ${this.#nameOf(key)} was deleted while it was being read`)
       return unlessDamaged(() => this.#read(key, byteLength), onDamaged)
     })
     return backups.filter((backup) => backup !== null)
@@ -115,7 +118,7 @@ export class Repository {
     for (const { name, byteLength, indexLength } of packs) {
       const key = `${PACKS}${name}`
       if (lengths.get(key) !== byteLength + indexLength)
-        lost.set(name, `${this.#nameOf(key)} ${lengths.has(key) ? 'has another length' : 'is missing'}`)
+        lost.set(name, `${this.#nameOf(key)} ${lengths.has(key) ? 'has the wrong size' : 'is missing'}`)
     }
     return lost
   }
@@ -135,7 +138,11 @@ export class Repository {
    */
   async delete(heads: readonly BackupHead[], isAllowed: () => boolean): Promise<number> {
     const assertAllowed = (): void => {
-      if (!isAllowed()) throw new StoreError('locked', `another process writes to ${this.store.url} now`)
+      if (!isAllowed())
+        throw new StoreError(
+          'locked',
+          `lost the lock on backup repository ${this.store.url}; another process is writing to it`,
+        )
     }
     const gone = new Set(heads.map(({ sequence }) => sequence))
     const kept = (await this.heads()).filter(({ sequence }) => !gone.has(sequence))

@@ -109,7 +109,11 @@ async function restoreTo(settings: RestoreSettings): Promise<Restored> {
 
 function tooSmall(path: string, byteLength: number): StorageError {
   const needed = Math.ceil((byteLength + SPARE_BYTES) / 1e6)
-  return new StorageError('no-space', path, `there is too little room: the backup takes ${needed} MB`)
+  return new StorageError(
+    'no-space',
+    path,
+    `not enough disk space: restoring this backup requires ${needed} MB`,
+  )
 }
 
 /** The metadata of the cluster, as they were at the cut, and how many bytes of records there are. */
@@ -119,7 +123,11 @@ async function metadataOf({
   nodeId,
 }: RestoreSettings): Promise<{ readonly state: MetadataState; readonly byteLength: number }> {
   const metadata = backup.partitions.find(({ topic }) => topic === METADATA_TOPIC)
-  if (metadata === undefined) throw new StoreError('damaged', 'the backup has no metadata of its cluster')
+  if (metadata === undefined)
+    throw new StoreError(
+      'damaged',
+      'the backup cannot be restored because it does not contain the cluster metadata log',
+    )
   const state = new MetadataState(backup.clusterId, nodeId)
   const live = new LiveExtents([metadata])
   const all = new LiveExtents(backup.partitions)
@@ -277,7 +285,11 @@ class Restore {
   #lackOf(log: Log): StorageError {
     const { path, backup } = this.#settings
     if (log.refusal() === 'no-descriptors')
-      return new StorageError('no-descriptors', path, 'too many files are open: raise the limit (ulimit -n)')
+      return new StorageError(
+        'no-descriptors',
+        path,
+        'too many open files; raise the limit with ulimit -n and restore again',
+      )
     return tooSmall(path, backup.byteLength)
   }
 }

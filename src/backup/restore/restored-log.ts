@@ -57,7 +57,7 @@ export class RestoredLog {
   /** Adds a batch, which is kept until it is written. @throws StoreError `damaged` for what is no batch that can come next */
   async append(batch: Buffer): Promise<void> {
     const isWhole = checkBatchShape(batch, 0, batch.length) === null && checkBatchCrc(batch, 0)
-    if (!isWhole) throw this.#damaged('a batch is damaged')
+    if (!isWhole) throw this.#damaged('a record batch is invalid')
     const { startOffset } = this.#partition
     // Read anew, or below where the log starts by now.
     if (batchNextOffset(batch, 0) <= (this.#isBegun ? this.log.endOffset : startOffset)) return
@@ -66,7 +66,7 @@ export class RestoredLog {
     const { term } = this.log.marks.last()
     const isFirst = this.log.endOffset === startOffset
     if (epoch < term || (batchBaseOffset(batch, 0) < this.log.endOffset && !isFirst))
-      throw this.#damaged('a batch is out of order')
+      throw this.#damaged('a record batch is out of order')
     if (epoch > term) this.log.replica.appendMark(this.#mark(epoch, this.log.endOffset), false)
     this.#add(batch)
   }
@@ -95,7 +95,7 @@ export class RestoredLog {
     const { endOffset, leaderEpoch } = this.#partition
     if (!this.#isBegun) await this.#begin(leaderEpoch)
     if (this.log.endOffset > endOffset)
-      throw this.#damaged(`it ends at ${this.log.endOffset}, not at ${endOffset}`)
+      throw this.#damaged(`the log ends at offset ${this.log.endOffset} instead of ${endOffset}`)
     // Compaction has left nothing there.
     if (this.log.endOffset < endOffset) this.log.fillTo(endOffset)
     if (this.#partition.isBehind) this.#leaveRoom()
@@ -124,6 +124,6 @@ export class RestoredLog {
 
   #damaged(what: string): StoreError {
     const { topic, partition } = this.#partition
-    return new StoreError('damaged', `the backup of ${topic} [${partition}] is damaged: ${what}`)
+    return new StoreError('damaged', `the backup of partition ${topic} [${partition}] is corrupt: ${what}`)
   }
 }

@@ -36,7 +36,7 @@ export class DirectoryStore implements ObjectStore {
     const directory = parentOf(path)
     await this.#trying(path, async () => {
       if ((await this.#fileSystem.stat(path)) !== null)
-        throw new StoreError('exists', `${path} is there already`)
+        throw new StoreError('exists', `${path} already exists`)
       await this.#fileSystem.makeDirectory(directory)
       await this.#fileSystem.syncDirectory(parentOf(directory))
       const name = path.slice(directory.length + 1)

@@ -143,9 +143,10 @@ function storeErrorOf(error: Error, place: string): StoreError {
   const status = error instanceof S3ServiceException ? (error.$metadata.httpStatusCode ?? 0) : 0
   const details = { cause: error }
   const isOfSettings = OF_SETTINGS.has(error.name) || error.message === 'Region is missing'
-  if (status === MISSING && !isOfSettings) return new StoreError('missing', `${place} is not there`, details)
+  if (status === MISSING && !isOfSettings)
+    return new StoreError('missing', `${place} does not exist`, details)
   if (status === FOUND_OTHERWISE || status === CONFLICT)
-    return new StoreError('exists', `${place} is there already`, details)
+    return new StoreError('exists', `${place} already exists`, details)
   const isRefused = isOfSettings || (status >= 400 && status < 500 && status !== 408 && status !== 429)
   return new StoreError(
     isRefused ? 'refused' : 'unavailable',

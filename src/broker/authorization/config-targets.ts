@@ -46,7 +46,10 @@ function valuesOf({ configs }: ConfiguredTopic): ReadonlyMap<string, string> {
 }
 
 function refusalOf(config: string, errorCode: number) {
-  return { errorCode, errorMessage: `${config}: not allowed to write there` }
+  return {
+    errorCode,
+    errorMessage: `Setting ${config} requires write permission on the ${config === 'delayed.target' ? 'target topic' : 'counter namespace of the topic'}`,
+  }
 }
 
 /** CreateTopics: the targets of new topics. */

@@ -1,10 +1,35 @@
 import { type HttpAnswer, type HttpRequest, type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
 import { problemAnswer } from './problem.ts'
 
-/** Takes cuts of the cluster: see `Cuts` (src/broker/cluster/cuts.ts), which says what one is. */
+interface NamedPartition {
+  readonly topic: string
+  readonly topicId: string
+  readonly partition: number
+}
+
+interface SnapshotPartition extends NamedPartition {
+  readonly leader: number
+  readonly leaderEpoch: number
+  readonly startOffset: number
+  readonly endOffset: number
+}
+
+interface Snapshot {
+  readonly clusterId: string
+  readonly takenAtMs: number
+  readonly heldMs: number
+  readonly partitions: readonly SnapshotPartition[]
+  readonly leftOut: readonly NamedPartition[]
+}
+
+interface Compaction extends Pick<SnapshotPartition, 'topicId' | 'partition' | 'leaderEpoch'> {
+  readonly compactedTo: number
+}
+
+/** Creates consistent snapshots of the cluster. Implemented by `Cuts` (src/broker/cluster/cuts.ts). */
 export interface CutTaker {
-  take(wish: { readonly isPartial: boolean }): Promise<{ readonly clusterId: string } | CutRefusal>
-  compactions(): Promise<readonly object[]>
+  take(request: { readonly isPartial: boolean }): Promise<Snapshot | CutRefusal>
+  compactions(): Promise<readonly Compaction[]>
 }
 
 interface CutRefusal {
@@ -17,51 +42,52 @@ interface CutRefusal {
 const whole = (description: string) => ({ type: 'integer', minimum: 0, description }) as const
 
 const NAMED_PARTITION = {
-  topic: { type: 'string' },
-  topicId: { type: 'string', description: 'As Kafka prints it: base64url.' },
-  partition: whole('The number of the partition.'),
+  topic: { type: 'string', description: 'The topic name.' },
+  topic_id: { type: 'string', description: 'The topic ID in base64url, as Kafka prints it.' },
+  partition: whole('The partition number.'),
 } as const
 
-const CUT = {
-  title: 'Cut',
+const SNAPSHOT = {
+  title: 'Snapshot',
   type: 'object',
-  description:
-    'A moment of the whole cluster. What is in it is as if all brokers had lost their power at once.',
-  required: ['clusterId', 'takenAtMs', 'heldMs', 'partitions', 'leftOut'],
+  description: 'The committed offset range of every partition at one consistent point in time.',
+  required: ['cluster_id', 'created_at_ms', 'pause_ms', 'partitions', 'skipped_partitions'],
   properties: {
-    clusterId: { type: 'string' },
-    takenAtMs: whole('When it was taken, in ms since 1970.'),
-    heldMs: whole('The longest time, in ms, for which a broker acknowledged nothing.'),
+    cluster_id: { type: 'string', description: 'The cluster ID.' },
+    created_at_ms: whole('When the snapshot was created, in milliseconds since the Unix epoch.'),
+    pause_ms: whole('The longest time that a broker paused acknowledgements, in milliseconds.'),
     partitions: {
       type: 'array',
+      description: 'The partitions in the snapshot, including those of internal topics.',
       items: {
-        title: 'CutPartition',
+        title: 'SnapshotPartition',
         type: 'object',
-        required: ['topic', 'topicId', 'partition', 'leader', 'leaderEpoch', 'startOffset', 'endOffset'],
+        required: ['topic', 'topic_id', 'partition', 'leader', 'leader_epoch', 'start_offset', 'end_offset'],
         properties: {
           ...NAMED_PARTITION,
-          leader: whole('The broker that led it.'),
-          leaderEpoch: whole('The epoch of that leader.'),
-          startOffset: whole('The first offset that is in the cut.'),
-          endOffset: whole('The first offset that is not.'),
+          leader: whole('The node ID of the partition leader at the time of the snapshot.'),
+          leader_epoch: whole('The leader epoch at the time of the snapshot.'),
+          start_offset: whole('The first offset in the snapshot (inclusive).'),
+          end_offset: whole('The offset after the last record in the snapshot (exclusive).'),
         },
       },
     },
-    leftOut: {
+    skipped_partitions: {
       type: 'array',
-      description: 'The partitions that had no leader: none, unless `partial` allows that.',
+      description:
+        'The partitions that were skipped because they had no leader. Empty unless `partial` is true.',
       items: {
-        title: 'LeftOutPartition',
+        title: 'SkippedPartition',
         type: 'object',
-        required: ['topic', 'topicId', 'partition'],
+        required: ['topic', 'topic_id', 'partition'],
         properties: NAMED_PARTITION,
       },
     },
   },
 } as const
 
-const WISH = {
-  title: 'CutWish',
+const SNAPSHOT_REQUEST = {
+  title: 'SnapshotRequest',
   type: 'object',
   additionalProperties: false,
   properties: {
@@ -69,16 +95,17 @@ const WISH = {
       type: 'boolean',
       default: false,
       description:
-        'Leave out partitions that have had no leader for some seconds. Those of internal topics never are.',
+        'Skip partitions that have had no leader for several seconds, instead of failing. Partitions of internal topics are never skipped.',
     },
   },
 } as const
 
-const NOT_READY = problemAnswer('not-ready', 'the broker is still starting: try again')
+const NOT_READY = problemAnswer('not-ready', 'the broker is still starting; retry shortly')
 
 const COMPACTIONS = {
   title: 'Compactions',
   type: 'object',
+  description: 'The log compaction progress of every partition that has a leader.',
   required: ['partitions'],
   properties: {
     partitions: {
@@ -86,33 +113,63 @@ const COMPACTIONS = {
       items: {
         title: 'Compaction',
         type: 'object',
-        required: ['topicId', 'partition', 'leaderEpoch', 'compactedTo'],
+        required: ['topic_id', 'partition', 'leader_epoch', 'compacted_to'],
         properties: {
-          topicId: NAMED_PARTITION.topicId,
+          topic_id: NAMED_PARTITION.topic_id,
           partition: NAMED_PARTITION.partition,
-          leaderEpoch: whole('The epoch of the leader that says so.'),
-          compactedTo: whole('No record from this offset on has made an earlier one go.'),
+          leader_epoch: whole('The epoch of the leader that reported this progress.'),
+          compacted_to: whole(
+            'The offset that compaction has reached. Records at or after it have not yet caused any older record to be removed.',
+          ),
         },
       },
     },
   },
 } as const
 
-/** The routes by which backups have the cluster say what is committed at one moment, and is still there. `cuts`: null while the broker starts. */
+const EXAMPLE_PARTITION = { topic_id: 'Gg1xP3nZQ8mFh2yV5wKc7A', partition: 0, leader_epoch: 3 }
+
+const DOCS = {
+  createSnapshot: {
+    summary: 'Create a backup snapshot',
+    description:
+      'Returns the committed offset range of every partition at one consistent point in time. Brokers briefly pause acknowledgements to agree on that point. No records are copied or stored: `millrace backup` calls this operation and then fetches them.',
+    example: {
+      request: { partial: false },
+      response: {
+        cluster_id: 'kLrN6Yh0QyOhQ9kYlbHzUg',
+        created_at_ms: 1_798_113_610_052,
+        pause_ms: 14,
+        partitions: [
+          { topic: 'orders', ...EXAMPLE_PARTITION, leader: 1, start_offset: 0, end_offset: 48_210 },
+        ],
+        skipped_partitions: [],
+      },
+    },
+  },
+  listCompactions: {
+    summary: 'List compaction progress',
+    description:
+      'Returns how far each partition has been compacted. A backup uses this to detect that compaction removed records of its snapshot while they were being copied.',
+    example: { response: { partitions: [{ ...EXAMPLE_PARTITION, compacted_to: 41_000 }] } },
+  },
+} as const
+
+/** The routes that `millrace backup` uses. `cuts` returns null while the broker is starting. */
 export function cutRoutes(cuts: () => CutTaker | null): readonly HttpRoute[] {
   return [
     {
       method: 'POST',
-      path: '/v1/backups/cuts',
+      path: '/v1/backups/snapshots',
       group: 'Backups',
       audience: 'machine',
       needs: { operation: 'cluster-action', type: 'cluster' },
-      operation: 'takeCut',
-      summary: 'Take a consistent moment of the whole cluster',
-      body: WISH,
+      operation: 'createSnapshot',
+      ...DOCS.createSnapshot,
+      body: SNAPSHOT_REQUEST,
       isBodyOptional: true,
-      answers: { 200: CUT },
-      handle: (request) => takeCut(cuts(), request),
+      answers: { 200: SNAPSHOT },
+      handle: (request) => createSnapshot(cuts(), request),
     },
     {
       method: 'GET',
@@ -120,25 +177,54 @@ export function cutRoutes(cuts: () => CutTaker | null): readonly HttpRoute[] {
       group: 'Backups',
       audience: 'machine',
       needs: { operation: 'cluster-action', type: 'cluster' },
-      operation: 'readCompactions',
-      summary: 'See how far partitions are compacted, and so whether what was copied is still that of a cut',
+      operation: 'listCompactions',
+      ...DOCS.listCompactions,
       answers: { 200: COMPACTIONS },
       handle: async () => {
         const taker = cuts()
-        return taker === null ? NOT_READY : jsonAnswer(200, { partitions: await taker.compactions() })
+        if (taker === null) return NOT_READY
+        return jsonAnswer(200, { partitions: (await taker.compactions()).map(compactionJson) })
       },
     },
   ]
 }
 
-async function takeCut(cuts: CutTaker | null, { body }: HttpRequest): Promise<HttpAnswer> {
+async function createSnapshot(cuts: CutTaker | null, { body }: HttpRequest): Promise<HttpAnswer> {
   if (cuts === null) return NOT_READY
   const { partial = false } = body as { readonly partial?: boolean }
   const outcome = await cuts.take({ isPartial: partial })
-  if (!('refused' in outcome)) return jsonAnswer(200, outcome)
+  if (!('refused' in outcome)) return jsonAnswer(200, snapshotJson(outcome))
   const { partitions, brokers, isPartialPossible } = outcome
-  const without = partitions.length === 0 ? '' : `; without a leader: ${partitions.join(', ')}`
-  const silent = brokers.length === 0 ? '' : `; brokers without an answer in time: ${brokers.join(', ')}`
-  const detail = `not all of the cluster can be asked at one moment${without}${silent}`
-  return problemAnswer('no-cut', detail, { partitions, brokers, isPartialPossible })
+  const leaderless = partitions.length === 0 ? '' : `; partitions without a leader: ${partitions.join(', ')}`
+  const silent = brokers.length === 0 ? '' : `; brokers that did not respond in time: ${brokers.join(', ')}`
+  const detail = `cannot create a consistent backup snapshot because part of the cluster is unavailable${leaderless}${silent}`
+  return problemAnswer('snapshot-unavailable', detail, {
+    partitions,
+    brokers,
+    partial_possible: isPartialPossible,
+  })
+}
+
+function snapshotJson({ clusterId, takenAtMs, heldMs, partitions, leftOut }: Snapshot): object {
+  return {
+    cluster_id: clusterId,
+    created_at_ms: takenAtMs,
+    pause_ms: heldMs,
+    partitions: partitions.map((one) => ({
+      ...partitionJson(one),
+      leader: one.leader,
+      leader_epoch: one.leaderEpoch,
+      start_offset: one.startOffset,
+      end_offset: one.endOffset,
+    })),
+    skipped_partitions: leftOut.map(partitionJson),
+  }
+}
+
+function partitionJson({ topic, topicId, partition }: NamedPartition): object {
+  return { topic, topic_id: topicId, partition }
+}
+
+function compactionJson({ topicId, partition, leaderEpoch, compactedTo }: Compaction): object {
+  return { topic_id: topicId, partition, leader_epoch: leaderEpoch, compacted_to: compactedTo }
 }

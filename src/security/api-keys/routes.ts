@@ -4,14 +4,15 @@ import { type HttpAnswer, type HttpRequest, type HttpRoute, jsonAnswer } from '.
 import type { AuditLog } from '../audit/audit-log.ts'
 import type { ApiKey, ApiKeys } from './api-keys.ts'
 import type { ScopeRule } from './key-scope.ts'
+import { DOCS } from './route-docs.ts'
 import { ID_PARAMETER, KEY, KEYS, MADE_KEY, NEW_KEY } from './shapes.ts'
 
 const problem = problemsOf({
-  'bad-request': { status: 400, title: 'The request is malformed' },
-  'made-by-key': { status: 403, title: 'An API key can make no others' },
-  'not-found': { status: 404, title: 'There is no such API key' },
-  'too-many-keys': { status: 409, title: 'There is no room for more API keys of one user' },
-  'not-ready': { status: 503, title: 'API keys cannot be reached now' },
+  'bad-request': { status: 400, title: 'Invalid request' },
+  'api-key-not-allowed': { status: 403, title: 'An API key cannot create API keys' },
+  'not-found': { status: 404, title: 'API key not found' },
+  'too-many-keys': { status: 409, title: 'The user has too many API keys' },
+  'not-ready': { status: 503, title: 'API keys are temporarily unavailable' },
 })
 
 interface NewKey {
@@ -38,7 +39,7 @@ export function apiKeyRoutes(book: () => KeyBook | null): readonly HttpRoute[] {
     (request: HttpRequest) => {
       const present = book()
       return present === null
-        ? problem('not-ready', 'the broker is still starting: try again')
+        ? problem('not-ready', 'the broker is still starting; retry shortly')
         : act(present, request)
     }
   return [
@@ -46,7 +47,7 @@ export function apiKeyRoutes(book: () => KeyBook | null): readonly HttpRoute[] {
       method: 'GET',
       ...OF_ALL,
       operation: 'listApiKeys',
-      summary: 'List API keys: your own, or all',
+      ...DOCS.listApiKeys,
       answers: { 200: KEYS },
       handle: handle(({ keys }, request) => {
         const seesAll = request.sees('describe', 'cluster', CLUSTER_NAME)
@@ -58,7 +59,7 @@ export function apiKeyRoutes(book: () => KeyBook | null): readonly HttpRoute[] {
       method: 'POST',
       ...OF_ALL,
       operation: 'createApiKey',
-      summary: 'Make an API key',
+      ...DOCS.createApiKey,
       body: NEW_KEY,
       isBodyOptional: true,
       answers: { 201: MADE_KEY },
@@ -70,7 +71,7 @@ export function apiKeyRoutes(book: () => KeyBook | null): readonly HttpRoute[] {
       path: `${OF_ALL.path}/:id`,
       parameters: ID_PARAMETER,
       operation: 'revokeApiKey',
-      summary: 'Have an API key count no more',
+      ...DOCS.revokeApiKey,
       answers: { 200: KEY },
       handle: handle(revoke),
     },
@@ -82,13 +83,20 @@ async function create({ keys, audit }: KeyBook, request: HttpRequest): Promise<H
   const { owner = principal.name, description, expires_in_ms: lifetimeMs, scope = null } = body as NewKey
   // Else one that ends soon, or may do little, could make one that does not, or may do more.
   if (principal.scope !== null)
-    return problem('made-by-key', 'say who you are by a password, a token or a certificate')
+    return problem(
+      'api-key-not-allowed',
+      'to create an API key, authenticate with a password, a token or a client certificate',
+    )
   if (owner === ANONYMOUS.name)
-    return problem('bad-request', 'owner must name the user for whom the key acts')
+    return problem(
+      'bad-request',
+      'an API key cannot belong to ANONYMOUS; authenticate, or set "owner" to a user name',
+    )
   if (!isOwn(request, owner) && !mayChangeAll(request))
     return notAllowed(request, { operation: 'alter', type: 'cluster', name: CLUSTER_NAME })
   const made = await keys.create({ owner, description, lifetimeMs: lifetimeMs ?? null, scope })
-  if (made === null) return problem('too-many-keys', `revoke some of the API keys of ${owner} first`)
+  if (made === null)
+    return problem('too-many-keys', `user ${owner} has reached the API key limit; revoke unused keys first`)
   if (typeof made === 'string') return problem('not-ready', made)
   audit?.noteChange(request, 'createApiKey', [nameOf(made.shown)])
   const answer = jsonAnswer(201, { ...bodyOf(made.shown), key: made.key })
@@ -100,7 +108,7 @@ async function revoke({ keys, audit }: KeyBook, request: HttpRequest): Promise<H
   const key = keys.list().find((one) => one.id === id)
   // Whether there is a key of somebody else is told to nobody.
   if (key === undefined || (!isOwn(request, key.owner) && !mayChangeAll(request)))
-    return problem('not-found', `you have no API key ${id}`)
+    return problem('not-found', `API key ${id} does not exist, or you do not have permission to revoke it`)
   audit?.noteChange(request, 'revokeApiKey', [nameOf(key)])
   const refusal = await keys.revoke(id)
   return refusal === null ? jsonAnswer(200, bodyOf(key)) : problem('not-ready', refusal)
@@ -117,7 +125,7 @@ function mayChangeAll({ may }: HttpRequest): boolean {
 
 /** A key as the audit log names it. */
 function nameOf({ id, owner }: ApiKey): string {
-  return `${id} of ${owner}`
+  return `${id} (owner ${owner})`
 }
 
 function bodyOf({ id, owner, description, createdMs, expiresMs, scope }: ApiKey): object {

@@ -16,59 +16,74 @@ const SCOPE: JsonSchema = {
       'name',
       'operation',
     ]),
-    title: 'ApiKeyRight',
-    description: 'An operation that the key has, where its owner has it.',
+    title: 'ApiKeyPermission',
+    description: 'An operation that the key can perform on a resource, provided that its owner can too.',
   },
-  description: 'The part of the rights of its owner that it has; all of them if not said.',
+  description:
+    "Restricts the key to a subset of its owner's permissions. If omitted, the key has all of them.",
 }
 const OWNER: JsonSchema = { type: 'string', minLength: 1, maxLength: 1_000 }
-const DESCRIPTION: JsonSchema = { type: 'string', maxLength: 200, description: 'What the key is for.' }
-const ID: JsonSchema = { type: 'string', description: 'The name of the key, which is no secret.' }
+const DESCRIPTION: JsonSchema = {
+  type: 'string',
+  maxLength: 200,
+  description: 'A note on what the key is used for.',
+}
+const ID: JsonSchema = { type: 'string', description: 'The ID of the key. It is not secret.' }
 
 export const ID_PARAMETER: Readonly<Record<string, JsonSchema>> = { id: ID }
 
 export const NEW_KEY: JsonSchema = {
   ...exactObject(
     {
-      owner: { ...OWNER, description: 'The user for whom it acts; whoever asks, if not said.' },
+      owner: { ...OWNER, description: 'The user that the key authenticates as. Default: the caller.' },
       description: { ...DESCRIPTION, default: '' },
       expires_in_ms: {
         type: 'integer',
         minimum: 1_000,
         maximum: YEARS_MS,
-        description: 'The time for which it counts; for ever if not said.',
+        description: 'The lifetime of the key in milliseconds. If omitted, the key never expires.',
       },
       scope: SCOPE,
     },
     [],
   ),
   title: 'NewApiKey',
-  description: 'The terms of an API key.',
+  description: 'The settings of a new API key.',
 }
 
 const SHOWN = {
   id: ID,
-  owner: { ...OWNER, description: 'The user for whom it acts.' },
+  owner: { ...OWNER, description: 'The user that the key authenticates as.' },
   description: DESCRIPTION,
-  created: { type: 'string', description: 'When it was made.' },
-  expires: { type: ['string', 'null'], description: 'When it counts no more; null: it has no end.' },
+  created: { type: 'string', description: 'When the key was created (ISO 8601).' },
+  expires: {
+    type: ['string', 'null'],
+    description: 'When the key expires (ISO 8601), or null if it never expires.',
+  },
   scope: SCOPE,
 } satisfies Readonly<Record<string, JsonSchema>>
 const ALWAYS_SHOWN = ['id', 'owner', 'description', 'created', 'expires']
 
-export const KEY: JsonSchema = { ...object(SHOWN, ALWAYS_SHOWN), title: 'ApiKey', description: 'An API key.' }
+export const KEY: JsonSchema = {
+  ...object(SHOWN, ALWAYS_SHOWN),
+  title: 'ApiKey',
+  description: 'An API key, without its secret.',
+}
 
 export const MADE_KEY: JsonSchema = {
   ...object(
-    { ...SHOWN, key: { type: 'string', description: 'The key itself. It is shown in this answer alone.' } },
+    {
+      ...SHOWN,
+      key: { type: 'string', description: 'The secret key. It is returned only once, in this response.' },
+    },
     [...ALWAYS_SHOWN, 'key'],
   ),
-  title: 'MadeApiKey',
-  description: 'An API key that was made.',
+  title: 'CreatedApiKey',
+  description: 'The new API key, including its secret.',
 }
 
 export const KEYS: JsonSchema = {
-  ...object({ keys: { type: 'array', items: KEY, description: 'The newest first.' } }),
+  ...object({ keys: { type: 'array', items: KEY, description: 'The keys, newest first.' } }),
   title: 'ApiKeys',
-  description: 'API keys.',
+  description: 'The API keys that the caller can see, without their secrets.',
 }

@@ -17,14 +17,14 @@ interface LoginEvent {
 /** Something that somebody did or was refused. */
 export type AuditEvent =
   | LoginEvent
-  /** The use of a resource: `every`: one of so many was noted. */
+  /** Access to a resource. With `sample_rate` N, one in N such events is recorded. */
   | {
       readonly event: 'access'
       readonly allowed: boolean
       readonly operation: Operation
       readonly type: ResourceType
       readonly name: string
-      readonly every?: number
+      readonly sample_rate?: number
     }
   /** A request that changes topics, configs, rules, users and the like, and the names of the errors in its answer. */
   | {

@@ -87,7 +87,7 @@ export class AuditLog {
     else {
       const every = this.#options.sampleEvery
       this.#untilSample = every
-      this.note(actor, { ...event, every })
+      this.note(actor, { ...event, sample_rate: every })
     }
   }
 
@@ -150,7 +150,7 @@ export class AuditLog {
     this.#repeated.clear()
     this.#repeatedLength = 0
     this.#lengths.clear()
-    for (const { fields, times } of repeated) if (times > 0) this.#add({ ...fields, times })
+    for (const { fields, times } of repeated) if (times > 0) this.#add({ ...fields, repeats: times })
   }
 
   #add(fields: object): void {
@@ -207,7 +207,7 @@ export class AuditLog {
     if (this.#lost === 0) return
     const count = this.#lost
     this.#lost = 0
-    this.#options.logger.warn('events are missing in the audit log', { count })
+    this.#options.logger.warn('audit events were dropped because the audit buffer was full', { count })
     const told = this.#recordOf({ event: 'lost', count })
     this.#waiting.push(told)
     this.#waitingBytes += told.value.length

@@ -47,7 +47,8 @@ export class JwtChecks {
 
   /** Never rejects over what the token is. */
   async check(token: string): Promise<JwtVerdict> {
-    if (token.length > TOKEN_LENGTH_MAX) return this.#refuse('it is too long')
+    if (token.length > TOKEN_LENGTH_MAX)
+      return this.#refuse(`the token is longer than ${TOKEN_LENGTH_MAX} characters`)
     try {
       return this.#judge(await this.#claimsOf(token))
     } catch (error) {
@@ -79,11 +80,11 @@ export class JwtChecks {
     const { userClaim, scopeClaim, scopes, clockSkewSeconds } = this.#rules
     const user = Object.hasOwn(claims, userClaim) ? claims[userClaim] : undefined
     if (typeof user !== 'string' || user.trim() === '')
-      return this.#refuse(`its claim ${userClaim} names no user`)
+      return this.#refuse(`the token has no user name in its ${userClaim} claim`)
     const given = scopesOf(Object.hasOwn(claims, scopeClaim) ? claims[scopeClaim] : undefined)
     const missing = scopes.filter((scope) => !given.includes(scope))
     if (missing.length > 0) {
-      this.#refuse(`it has not the scope ${missing.join(' ')}`)
+      this.#refuse(`the token is missing the required scope ${missing.join(' ')}`)
       return { isValid: false, status: 'insufficient_scope' }
     }
     const endMs = claims.exp! * 1_000
@@ -94,7 +95,7 @@ export class JwtChecks {
   }
 
   #refuse(reason: string): JwtVerdict {
-    this.#log.log('info', 'a token was refused', { reason })
+    this.#log.log('info', 'rejected an OAuth token', { reason })
     return INVALID
   }
 }

@@ -30,13 +30,15 @@ async function download(url: URL, environment: Environment): Promise<string> {
         if (response.statusCode === OK) textOf(response).then(resolve, reject)
         else {
           response.destroy()
-          reject(new Error(`the answer has the status ${response.statusCode}`))
+          reject(new Error(`the JWKS endpoint returned HTTP status ${response.statusCode}`))
         }
       })
       request.on('error', reject)
     })
   } catch (error) {
-    throw aborter.signal.aborted ? new Error(`there was no answer in ${TIMEOUT_MS} ms`) : error
+    throw aborter.signal.aborted
+      ? new Error(`the JWKS endpoint did not respond within ${TIMEOUT_MS} ms`)
+      : error
   } finally {
     timer.cancel()
   }
@@ -47,7 +49,7 @@ async function textOf(stream: Readable): Promise<string> {
   let byteCount = 0
   for await (const chunk of stream as AsyncIterable<Buffer>) {
     byteCount += chunk.length
-    if (byteCount > BYTES_MAX) throw new Error(`it is larger than ${BYTES_MAX} bytes`)
+    if (byteCount > BYTES_MAX) throw new Error(`the JWKS document is larger than ${BYTES_MAX} bytes`)
     chunks.push(chunk)
   }
   return Buffer.concat(chunks).toString()

@@ -61,7 +61,7 @@ export class KeySet {
   async #find(header: CompactJWSHeaderParameters, token: FlattenedJWSInput): Promise<CryptoKey> {
     if (this.#keys !== null) return await this.#keys(header, token)
     const { errors } = await import('jose')
-    throw new errors.JWKSInvalid('there is no key set yet')
+    throw new errors.JWKSInvalid("the identity provider's signing keys (JWKS) have not been loaded yet")
   }
 
   #readOnce(): Promise<void> {
@@ -81,9 +81,9 @@ export class KeySet {
     } catch (error) {
       const waitMs = Math.min(retryMsMax, retryMs * 2 ** this.#failures++)
       this.#dueMs = this.#environment.monotonicMs() + waitMs
-      this.#logger.warn('the keys of who issues tokens cannot be read', {
+      this.#logger.warn("failed to load the identity provider's signing keys (JWKS)", {
         reason: error instanceof Error ? error.message : String(error),
-        hasOlder: this.#keys !== null,
+        usingCachedKeys: this.#keys !== null,
       })
     }
     this.#triedMs = this.#environment.monotonicMs()

@@ -92,9 +92,10 @@ export function ruleOfId(id: string): AccessRule | null {
 
 /** The reason why a rule would make no sense, or null: as with Kafka any host will do, and any principal that has a type. */
 export function ruleFault({ type, name, principal }: AccessRule): string | null {
-  if (name === '') return 'The name of a resource must not be empty'
-  if (type === 'cluster' && name !== CLUSTER_NAME) return `The cluster is called ${CLUSTER_NAME}`
-  return principal.includes(':') ? null : 'A principal has a type, as User:alice does'
+  if (name === '') return 'The resource name of an ACL must not be empty'
+  if (type === 'cluster' && name !== CLUSTER_NAME)
+    return `The name of the cluster resource must be ${CLUSTER_NAME}`
+  return principal.includes(':') ? null : 'The principal must have the form TYPE:NAME, such as User:alice'
 }
 
 function escaped(text: string): string {

@@ -5,6 +5,7 @@ import { pageQuery } from '../../base/json-shapes.ts'
 import type { AuditLog } from '../audit/audit-log.ts'
 import { type AccessRule, idOf, ruleFault } from './access-rule.ts'
 import type { RoleBook } from './role-book.ts'
+import { DOCS } from './route-docs.ts'
 import type { RuleBook, RuleFilter } from './rule-book.ts'
 import {
   MEMBER,
@@ -21,10 +22,10 @@ import {
 } from './shapes.ts'
 
 const problem = problemsOf({
-  'bad-request': { status: 400, title: 'The request is malformed' },
-  'no-authorizer': { status: 409, title: 'Everybody may do everything on this broker' },
-  'no-such-role': { status: 404, title: 'There is no such role' },
-  'not-ready': { status: 503, title: 'The rules cannot be reached now' },
+  'bad-request': { status: 400, title: 'Invalid request' },
+  'no-authorizer': { status: 409, title: 'Authorization is not enabled' },
+  'no-such-role': { status: 404, title: 'Role not found' },
+  'not-ready': { status: 503, title: 'ACLs and roles are temporarily unavailable' },
 })
 
 /** The rules and roles of a broker. */
@@ -48,9 +49,12 @@ const TO_CHANGE = { ...OF_ALL, needs: { operation: 'alter', type: 'cluster' }, n
 export function accessRoutes(books: () => AccessBooks | null | undefined): readonly HttpRoute[] {
   const handle = (act: Act) => (request: HttpRequest) => {
     const present = books()
-    if (present === undefined) return problem('not-ready', 'the broker is still starting: try again')
+    if (present === undefined) return problem('not-ready', 'the broker is still starting; retry shortly')
     if (present !== null) return act(present, request)
-    return problem('no-authorizer', 'the broker was started without authorizer.class.name')
+    return problem(
+      'no-authorizer',
+      'ACLs and roles are disabled because authorizer.class.name is not set on the broker',
+    )
   }
   return [...ruleRoutes(handle), ...roleRoutes(handle)]
 }
@@ -65,7 +69,7 @@ function ruleRoutes(handle: Handled): readonly HttpRoute[] {
       path,
       ...TO_SEE,
       operation: 'listAccessRules',
-      summary: 'List rules of who may do what',
+      ...DOCS.listAccessRules,
       query: RULE_PAGE_QUERY,
       answers: { 200: RULE_PAGE },
       handle: handle(listRules),
@@ -75,7 +79,7 @@ function ruleRoutes(handle: Handled): readonly HttpRoute[] {
       path,
       ...TO_CHANGE,
       operation: 'addAccessRules',
-      summary: 'Add rules',
+      ...DOCS.addAccessRules,
       body: RULES_TO_ADD,
       answers: { 200: RULES },
       handle: handle(addRules),
@@ -85,7 +89,7 @@ function ruleRoutes(handle: Handled): readonly HttpRoute[] {
       path,
       ...TO_CHANGE,
       operation: 'deleteAccessRules',
-      summary: 'Delete the rules that the query means',
+      ...DOCS.deleteAccessRules,
       query: RULE_QUERY,
       answers: { 200: RULES },
       handle: handle(deleteRules),
@@ -103,7 +107,7 @@ function roleRoutes(handle: Handled): readonly HttpRoute[] {
       path: '/v1/access/roles',
       ...TO_SEE,
       operation: 'listRoles',
-      summary: 'List roles and who has them',
+      ...DOCS.listRoles,
       query: pageQuery('roles'),
       answers: { 200: ROLE_PAGE },
       handle: handle(listRoles),
@@ -112,7 +116,7 @@ function roleRoutes(handle: Handled): readonly HttpRoute[] {
       method: 'PUT',
       ...ofOne,
       operation: 'createRole',
-      summary: 'Create a role',
+      ...DOCS.createRole,
       parameters,
       answers: { 200: ROLE },
       handle: handle((books, request) => changeRole(books, request, true)),
@@ -121,7 +125,7 @@ function roleRoutes(handle: Handled): readonly HttpRoute[] {
       method: 'DELETE',
       ...ofOne,
       operation: 'deleteRole',
-      summary: 'Delete a role and its rules',
+      ...DOCS.deleteRole,
       parameters,
       answers: { 200: ROLE },
       handle: handle((books, request) => changeRole(books, request, false)),
@@ -131,7 +135,7 @@ function roleRoutes(handle: Handled): readonly HttpRoute[] {
         method: isGiven ? 'PUT' : 'DELETE',
         ...ofMember,
         operation: isGiven ? 'grantRole' : 'revokeRole',
-        summary: isGiven ? 'Give a role to a user' : 'Take a role from a user',
+        ...(isGiven ? DOCS.grantRole : DOCS.revokeRole),
         parameters: { ...parameters, user: USER_NAME },
         answers: { 200: MEMBER },
         handle: handle((books, request) => changeMember(books, request, isGiven)),
@@ -160,10 +164,16 @@ async function deleteRules({ rules, audit }: AccessBooks, request: HttpRequest):
   const { query } = request
   const { pattern, ...chosen } = query
   if (Object.keys(chosen).length === 0)
-    return problem('bad-request', 'the query names no rules: say at least a principal, a type or a name')
+    return problem(
+      'bad-request',
+      'deleting ACLs requires at least one filter, such as principal, type or name',
+    )
   const meant = await rules.find(filterOf(query), RULES_MAX)
   if (meant === null)
-    return problem('bad-request', `the query means more than ${RULES_MAX} rules: delete fewer at a time`)
+    return problem(
+      'bad-request',
+      `the filter matches more than ${RULES_MAX} ACLs; narrow it to delete fewer at a time`,
+    )
   audit?.noteChange(request, 'deleteAccessRules', meant.map(textOf))
   return changed(meant, await rules.change(meant, false))
 }
@@ -219,5 +229,5 @@ async function changeMember(
 }
 
 function noSuchRole(role: string): HttpAnswer {
-  return problem('no-such-role', `there is no role ${role}`)
+  return problem('no-such-role', `role ${role} does not exist`)
 }

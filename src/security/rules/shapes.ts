@@ -10,19 +10,21 @@ const NAME_MAX = 1_000
 
 const text = (description: string): JsonSchema => ({ type: 'string', maxLength: NAME_MAX, description })
 
-const TYPE: JsonSchema = { type: 'string', enum: RESOURCE_TYPES, description: 'The type of the resources.' }
-const NAME = text('The name of the resource, or how names begin. `*`, literally, means all of the type.')
-const PRINCIPAL = text('`User:NAME`, `User:*` for everybody, or `Role:NAME`.')
-const HOST = text('The address of clients, or `*`.')
+const TYPE: JsonSchema = { type: 'string', enum: RESOURCE_TYPES, description: 'The resource type.' }
+const NAME = text(
+  'The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type.',
+)
+const PRINCIPAL = text('The principal: `User:NAME`, `Role:NAME`, or `User:*` for all users.')
+const HOST = text('The client IP address, or `*` for any address.')
 const OPERATION: JsonSchema = {
   type: 'string',
   enum: ['all', ...OPERATIONS],
-  description: 'The operation, or `all`.',
+  description: 'The operation, or `all` for every operation.',
 }
 const PERMISSION: JsonSchema = {
   type: 'string',
   enum: PERMISSIONS,
-  description: 'A rule that denies is stronger than any that allows.',
+  description: 'Whether the ACL allows or denies the operation. Deny overrides allow.',
 }
 
 export const MEMBERS = {
@@ -30,7 +32,7 @@ export const MEMBERS = {
   pattern: {
     type: 'string',
     enum: PATTERN_TYPES,
-    description: 'Whether the name is meant as it is, or as the beginning of names.',
+    description: 'Whether `name` is an exact name (`literal`) or a prefix (`prefixed`).',
   },
   name: NAME,
   principal: PRINCIPAL,
@@ -39,7 +41,11 @@ export const MEMBERS = {
   permission: PERMISSION,
 } as const
 
-const RULE: JsonSchema = { ...object(MEMBERS), title: 'AccessRule' }
+const RULE: JsonSchema = {
+  ...object(MEMBERS),
+  title: 'AccessRule',
+  description: 'An ACL: allows or denies one operation on matching resources for a principal.',
+}
 const WANTED_RULE: JsonSchema = {
   ...exactObject(
     {
@@ -51,6 +57,7 @@ const WANTED_RULE: JsonSchema = {
     ['type', 'name', 'principal', 'operation'],
   ),
   title: 'NewAccessRule',
+  description: 'An ACL to add.',
 }
 
 /** The query that says which rules are meant. */
@@ -61,7 +68,7 @@ export const RULE_QUERY = {
     enum: [...PATTERN_TYPES, 'any', 'match'],
     default: 'any',
     description:
-      'With `match` the rules that hold for a resource of this name, else those that have this very name.',
+      'How `name` is compared. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name.',
   },
   name: NAME,
   principal: PRINCIPAL,
@@ -72,26 +79,37 @@ export const RULE_QUERY = {
 export const RULE_PAGE_QUERY = {
   ...RULE_QUERY,
   cursor: CURSOR,
-  limit: pageLimit('The most rules of a page.'),
+  limit: pageLimit('The maximum number of ACLs per page.'),
 }
 
 export const RULES_TO_ADD: JsonSchema = {
   ...exactObject({ rules: { type: 'array', items: WANTED_RULE, minItems: 1, maxItems: RULES_MAX } }),
   title: 'NewAccessRules',
+  description: 'The ACLs to add.',
 }
 export const RULES: JsonSchema = {
   ...object({ rules: { type: 'array', items: RULE } }),
   title: 'AccessRules',
+  description: 'A list of ACLs.',
 }
 export const RULE_PAGE: JsonSchema = {
   ...object({ rules: { type: 'array', items: RULE }, next: NEXT_PAGE }),
   title: 'AccessRulePage',
+  description: 'One page of matching ACLs.',
 }
 
-export const ROLE_NAME: JsonSchema = { ...text('The name of the role.'), minLength: 1 }
-export const USER_NAME: JsonSchema = { ...text('The name of the user.'), minLength: 1 }
-export const ROLE: JsonSchema = { ...object({ name: ROLE_NAME }), title: 'RoleName' }
-export const MEMBER: JsonSchema = { ...object({ role: ROLE_NAME, user: USER_NAME }), title: 'RoleMember' }
+export const ROLE_NAME: JsonSchema = { ...text('The role name.'), minLength: 1 }
+export const USER_NAME: JsonSchema = { ...text('The user name, without the `User:` prefix.'), minLength: 1 }
+export const ROLE: JsonSchema = {
+  ...object({ name: ROLE_NAME }),
+  title: 'RoleName',
+  description: 'The name of a role.',
+}
+export const MEMBER: JsonSchema = {
+  ...object({ role: ROLE_NAME, user: USER_NAME }),
+  title: 'RoleMember',
+  description: 'A role and one of its members.',
+}
 export const ROLE_PAGE: JsonSchema = {
   ...object({
     roles: {
@@ -99,9 +117,11 @@ export const ROLE_PAGE: JsonSchema = {
       items: {
         ...object({ name: ROLE_NAME, members: { type: 'array', items: USER_NAME } }),
         title: 'Role',
+        description: 'A role and its members.',
       },
     },
     next: NEXT_PAGE,
   }),
   title: 'RolePage',
+  description: 'One page of roles with their members.',
 }

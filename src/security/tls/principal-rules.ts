@@ -23,7 +23,7 @@ export class PrincipalRules {
       const match = RULE.exec(text)
       if (match === null)
         throw new TlsError(
-          `ssl.principal.mapping.rules: "${text.slice(position)}" is neither DEFAULT nor RULE:pattern/replacement/ with L or U behind it`,
+          `ssl.principal.mapping.rules: cannot parse "${text.slice(position)}"; expected DEFAULT or RULE:pattern/replacement/ with an optional L or U suffix`,
         )
       const [, byDefault, pattern = '', replacement = '', letters = ''] = match
       rules.push({

@@ -39,11 +39,13 @@ export async function readStores(options: TlsOptions): Promise<Stores> {
   const { chain, ...own } = await ownCertificate(options)
   if (options.get('ssl.client.auth') !== 'none') {
     if (trusted.length === 0)
-      throw new TlsError('ssl.client.auth: it needs ssl.truststore.location, the authorities of the clients')
+      throw new TlsError(
+        'ssl.client.auth: set ssl.truststore.location to the CA certificates that sign client certificates',
+      )
     // Node would trust all authorities that are in there.
     if (own.pfx !== undefined)
       throw new TlsError(
-        `ssl.keystore.location: client certificates need a key store of PEM; convert it by ${toPem('KEYSTORE')}`,
+        `ssl.keystore.location: ssl.client.auth requires a PEM keystore; convert the PKCS12 file with: ${toPem('KEYSTORE')}`,
       )
   }
   const context: SecureContextOptions = {
@@ -80,11 +82,15 @@ async function ownCertificate(options: TlsOptions): Promise<OwnCertificate> {
   if (inlineKey !== null) {
     const chain = options.get('ssl.keystore.certificate.chain')
     if (chain === null)
-      throw new TlsError('ssl.keystore.key: ssl.keystore.certificate.chain, its certificate, is not set')
+      throw new TlsError(
+        'ssl.keystore.key: the matching certificate is missing; set ssl.keystore.certificate.chain',
+      )
     return pemPair(inlineKey, chain, password, 'ssl.keystore.key')
   }
   if (location === null)
-    throw new TlsError('ssl.keystore.location: a listener with TLS needs a key and its certificate')
+    throw new TlsError(
+      'ssl.keystore.location: not set, but a TLS listener requires a private key and a certificate',
+    )
   const bytes = await read('ssl.keystore.location', location)
   const text = pemOf(bytes)
   if (text !== null) return pemPair(text, text, password, `ssl.keystore.location: ${location}`)
@@ -101,17 +107,17 @@ function pemPair(
 ): OwnCertificate {
   const chain = certificatesOf(chainText, source)
   const [certificate] = chain
-  if (certificate === undefined) throw new TlsError(`${source}: there is no certificate in it`)
+  if (certificate === undefined) throw new TlsError(`${source}: no certificate found`)
   let key: ReturnType<typeof createPrivateKey>
   try {
     key = createPrivateKey({ key: keyText, passphrase: password })
   } catch {
     if (password === undefined && keyText.includes('ENCRYPTED'))
-      throw new TlsError(`${source}: the key is encrypted, and ssl.key.password is not set`)
-    throw new TlsError(`${source}: no key can be read there, or ssl.key.password is another one`)
+      throw new TlsError(`${source}: the private key is encrypted, but ssl.key.password is not set`)
+    throw new TlsError(`${source}: no valid private key found, or ssl.key.password is wrong`)
   }
   if (!certificate.checkPrivateKey(key))
-    throw new TlsError(`${source}: the key is not that of the first certificate`)
+    throw new TlsError(`${source}: the private key does not match the first certificate`)
   const cert = chain.map(String).join('')
   return { cert, key: key.export({ format: 'pem', type: 'pkcs8' }), chain }
 }
@@ -129,7 +135,7 @@ async function trustedCertificates(options: TlsOptions): Promise<readonly X509Ce
 
 function someCertificates(text: string, source: string): readonly X509Certificate[] {
   const certificates = certificatesOf(text, source)
-  if (certificates.length === 0) throw new TlsError(`${source}: there is no certificate in it`)
+  if (certificates.length === 0) throw new TlsError(`${source}: no certificate found`)
   return certificates
 }
 
@@ -137,7 +143,7 @@ function certificatesOf(text: string, source: string): X509Certificate[] {
   try {
     return (text.match(CERTIFICATE) ?? []).map((pem) => new X509Certificate(pem))
   } catch {
-    throw new TlsError(`${source}: a certificate in it cannot be read`)
+    throw new TlsError(`${source}: contains an invalid certificate`)
   }
 }
 
@@ -146,11 +152,11 @@ async function read(option: string, path: string): Promise<Buffer> {
   try {
     const found = await stat(path)
     if (!found.isFile() || found.size > FILE_BYTES_MAX)
-      throw new Error(`${path} is not a file of at most ${FILE_BYTES_MAX} bytes`)
+      throw new Error(`${path} must be a regular file of at most ${FILE_BYTES_MAX} bytes`)
     return await readFile(path)
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
-    throw new TlsError(`${option}: ${code === 'ENOENT' ? `there is no file ${path}` : message}`)
+    throw new TlsError(`${option}: ${code === 'ENOENT' ? `file not found: ${path}` : message}`)
   }
 }
 
@@ -163,10 +169,12 @@ function pemOf(bytes: Buffer): string | null {
 function unreadable(option: string, path: string, bytes: Buffer, name: 'KEYSTORE' | 'TRUSTSTORE'): TlsError {
   if (bytes.length >= 4 && bytes.readUInt32BE(0) === JKS_START)
     return new TlsError(
-      `${option}: ${path} is a JKS store, which only Java reads; convert it by keytool -importkeystore -srckeystore ${path} -destkeystore store.p12 -deststoretype PKCS12, then ${toPem(name)}`,
+      `${option}: ${path} is a JKS store, which is not supported; convert it with: keytool -importkeystore -srckeystore ${path} -destkeystore store.p12 -deststoretype PKCS12, then ${toPem(name)}`,
     )
   if (bytes[0] === DER_SEQUENCE)
-    return new TlsError(`${option}: ${path} is a PKCS12 store; convert it by ${toPem(name)}`)
+    return new TlsError(
+      `${option}: ${path} is a PKCS12 store, but PEM is required; convert it with: ${toPem(name)}`,
+    )
   return new TlsError(`${option}: ${path} is neither PEM nor PKCS12`)
 }
 
@@ -180,7 +188,9 @@ function versionsOf(names: readonly string[]): { minVersion: SecureVersion; maxV
   const known = VERSIONS.filter((version) => names.includes(version))
   const stranger = names.find((name) => !VERSIONS.includes(name))
   if (known.length === 0 || stranger !== undefined)
-    throw new TlsError(`ssl.enabled.protocols: ${stranger ?? 'none'} is not among ${VERSIONS.join(', ')}`)
+    throw new TlsError(
+      `ssl.enabled.protocols: ${stranger === undefined ? 'the list is empty' : `${stranger} is not supported`}; use ${VERSIONS.join(' or ')}`,
+    )
   return { minVersion: known[0] as SecureVersion, maxVersion: known.at(-1) as SecureVersion }
 }
 
@@ -191,7 +201,7 @@ function suitesOf(names: readonly string[]): string {
     .map((name) => {
       const suite = opensslName(name)
       if (known.has(suite.toLowerCase())) return suite
-      throw new TlsError(`ssl.cipher.suites: ${name} is not known here`)
+      throw new TlsError(`ssl.cipher.suites: unsupported cipher suite ${name}`)
     })
     .join(':')
 }

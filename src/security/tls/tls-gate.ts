@@ -52,13 +52,14 @@ const PLAIN_CODES = new Set([
   'ERR_SSL_PACKET_LENGTH_TOO_LONG',
 ])
 
-const UNTRUSTED = 'the client does not trust the certificate of this listener: it needs that of its authority'
+const UNTRUSTED =
+  "the client does not trust this listener's certificate; add the CA certificate to the client's truststore"
 /** The meaning of a client's alert for whoever reads the log. */
 const REASONS: Readonly<Record<string, string>> = {
   ERR_SSL_TLSV1_ALERT_UNKNOWN_CA: UNTRUSTED,
   // Java's clients say no more than that.
   ERR_SSL_SSLV3_ALERT_CERTIFICATE_UNKNOWN: UNTRUSTED,
-  ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE: 'the client does not take the certificate of this listener',
+  ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE: "the client rejected this listener's certificate",
   ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED: 'the certificate of this listener has expired',
 }
 
@@ -140,7 +141,7 @@ export class TlsGate implements MutualEncryption {
       finish(null)
     }
     const timer = this.#options.environment.setTimer(HANDSHAKE_MS_MAX, () => {
-      this.#tell('a client does not finish its TLS handshake', accepted, {})
+      this.#tell('TLS handshake timed out', accepted, {})
       accepted.destroy()
     })
     accepted.on('error', IGNORED)
@@ -163,7 +164,7 @@ export class TlsGate implements MutualEncryption {
     const checkServerIdentity = (_host: string, { raw }: PeerCertificate): Error | undefined => {
       const subject = distinguishedNameOf(new X509Certificate(raw).subject)
       if (this.#rules.userOf(subject) !== null) return undefined
-      return new Error(`no rule of ssl.principal.mapping.rules fits its certificate, ${subject}`)
+      return new Error(`the peer's certificate (${subject}) matches no rule in ssl.principal.mapping.rules`)
     }
     return connect({ ...address, secureContext: this.#dialling, checkServerIdentity })
   }
@@ -179,13 +180,13 @@ export class TlsGate implements MutualEncryption {
       this.#dialling = null
       this.#fault = ''
       this.#toldOfEndMs = Number.NEGATIVE_INFINITY
-      logger.info('new certificates are in use', { listener: name, ...this.#certificateFields() })
+      logger.info('reloaded TLS certificates', { listener: name, ...this.#certificateFields() })
       this.#tellOfEnd()
       return true
     } catch (error) {
       const { message } = error as Error
       if (message !== this.#fault)
-        logger.error('the certificates have changed and cannot be used: the old ones stay', {
+        logger.error('failed to reload TLS certificates; still using the previous ones', {
           listener: name,
           reason: message,
         })
@@ -201,7 +202,7 @@ export class TlsGate implements MutualEncryption {
 
   #giveUpOldest(): void {
     const [address, { accepted }] = this.#arriving.entries().next().value!
-    this.#tell('too many TLS handshakes at a time', accepted, {})
+    this.#tell('too many concurrent TLS handshakes', accepted, {})
     // Its end is heard of later, and somebody else comes in before.
     this.#arriving.delete(address)
     accepted.destroy()
@@ -214,10 +215,10 @@ export class TlsGate implements MutualEncryption {
     })
   }
 
-  #certificateFields(): { readonly subject?: string; readonly ends?: string } {
+  #certificateFields(): { readonly subject?: string; readonly expires?: string } {
     const [certificate] = this.#stores.chain
     if (certificate === undefined) return {}
-    return { subject: distinguishedNameOf(certificate.subject), ends: certificate.validTo }
+    return { subject: distinguishedNameOf(certificate.subject), expires: certificate.validTo }
   }
 
   #tellOfEnd(): void {
@@ -228,11 +229,11 @@ export class TlsGate implements MutualEncryption {
     this.#toldOfEndMs = nowMs
     const fields = {
       listener: name,
-      days: Math.floor((endsMs - nowMs) / DAY_MS),
+      daysLeft: Math.floor((endsMs - nowMs) / DAY_MS),
       ...this.#certificateFields(),
     }
-    if (endsMs <= nowMs) logger.error('the certificate has ended: clients refuse it', fields)
-    else logger.warn('the certificate ends soon', fields)
+    if (endsMs <= nowMs) logger.error('TLS certificate has expired; clients will reject it', fields)
+    else logger.warn('TLS certificate expires soon', fields)
   }
 
   /** undefined: the client must not come in. */
@@ -242,12 +243,12 @@ export class TlsGate implements MutualEncryption {
     const certificate = socket.getPeerX509Certificate()
     if (certificate === undefined) {
       if (this.#clientAuth === 'requested') return null
-      this.#tell('a client has no certificate', socket, {})
+      this.#tell('client did not send the required TLS certificate', socket, {})
       return undefined
     }
     const subject = distinguishedNameOf(certificate.subject)
     if (!socket.authorized) {
-      this.#tell('the certificate of a client is refused', socket, {
+      this.#tell('rejected a client certificate', socket, {
         subject,
         reason: String(socket.authorizationError),
       })
@@ -255,7 +256,7 @@ export class TlsGate implements MutualEncryption {
     }
     const user = this.#rules.userOf(subject)
     if (user !== null) return user
-    this.#tell('no rule of ssl.principal.mapping.rules fits the certificate of a client', socket, { subject })
+    this.#tell('client certificate matches no rule in ssl.principal.mapping.rules', socket, { subject })
     return undefined
   }
 
@@ -263,18 +264,18 @@ export class TlsGate implements MutualEncryption {
     // Node closes such a client after the handshake, without an event of its own, and tells when the accepted socket does: only that one
     // still knows the address.
     if (error.code === 'ECONNRESET' && socket.authorizationError)
-      this.#tell('the certificate of a client is refused', this.#leaving ?? socket, {
+      this.#tell('rejected a client certificate', this.#leaving ?? socket, {
         reason: String(socket.authorizationError),
       })
     else if (error.code === 'ECONNRESET') return
     else if (error.code !== undefined && PLAIN_CODES.has(error.code))
-      this.#tell('a client without TLS on a port with TLS', socket, {})
-    else this.#tell('a TLS handshake has failed', socket, { reason: reasonOf(error) })
+      this.#tell('client sent plaintext to a TLS listener', socket, {})
+    else this.#tell('TLS handshake failed', socket, { reason: reasonOf(error) })
   }
 
   #tell(message: string, socket: Socket, fields: Readonly<Record<string, string>>): void {
     const client = `${plainHost(socket.remoteAddress)}:${socket.remotePort ?? 0}`
-    this.#log.log('warn', `${message}: closing the connection`, {
+    this.#log.log('warn', `${message}; closed the connection`, {
       client,
       listener: this.#options.name,
       ...fields,
@@ -288,10 +289,13 @@ async function firstStores({ name, options, fallback, logger }: TlsGateOptions):
     return await readStores(options)
   } catch (error) {
     if (!(error instanceof TlsError) || fallback === undefined) throw error
-    logger.error('certificates that the listener was given cannot be used: those of its settings are', {
-      listener: name,
-      reason: error.message,
-    })
+    logger.error(
+      'failed to load the dynamically configured TLS certificates; using those from the static configuration',
+      {
+        listener: name,
+        reason: error.message,
+      },
+    )
     return readStores(fallback)
   }
 }

@@ -1,0 +1,35 @@
+const SCOPE = [{ type: 'topic', pattern: 'prefixed', name: 'orders', operation: 'read' }]
+const KEY = {
+  id: 'Zk3vT0aB9xQe',
+  owner: 'alice',
+  description: 'nightly report',
+  created: '2026-01-31T12:00:00.000Z',
+  expires: '2026-05-01T12:00:00.000Z',
+  scope: SCOPE,
+}
+
+/** The OpenAPI text and examples of the API key routes. */
+export const DOCS = {
+  listApiKeys: {
+    summary: 'List API keys',
+    description:
+      'Returns your own API keys, or the keys of all users if you have `describe` permission on the cluster. Secrets are never returned.',
+    example: { response: { keys: [KEY] } },
+  },
+  createApiKey: {
+    summary: 'Create an API key',
+    description:
+      'Creates a key and returns its secret once. Send the secret as `Authorization: Bearer KEY`. Creating a key for another user requires `alter` permission on the cluster, and an API key cannot create other keys.',
+    example: {
+      request: { owner: KEY.owner, description: KEY.description, expires_in_ms: 7_776_000_000, scope: SCOPE },
+      response: { ...KEY, key: 'mr_8HqF0rZ3m5vUO3pJ6c1sXyT9aWb2dEfGhIjKlMnOpQr' },
+    },
+  },
+  revokeApiKey: {
+    summary: 'Revoke an API key',
+    description:
+      "Revokes a key immediately on all brokers. Revoking another user's key requires `alter` permission on the cluster.",
+    responses: { 200: 'The key was revoked.' },
+    example: { parameters: { id: KEY.id }, response: KEY },
+  },
+} as const
