@@ -25,7 +25,7 @@ export interface ChangeOptions extends HttpOption {
 export function withHttpOption(command: Command): Command {
   return command.option(
     '--http <host:port,...>',
-    `where the broker serves HTTP; of several the first that answers is asked (default: $MILLRACE_HTTP, or ${HTTP_DEFAULT})`,
+    `HTTP addresses of brokers; the first that responds is used (default: $MILLRACE_HTTP, or ${HTTP_DEFAULT})`,
     parseHttpBrokers,
   )
 }
@@ -33,8 +33,8 @@ export function withHttpOption(command: Command): Command {
 /** Adds the options of a command that changes something, by which nothing is where another has been given a lock meanwhile. */
 export function withLockOptions(command: Command): Command {
   return command
-    .option('--lock <name>', 'change nothing where another has been given this lock after you')
-    .option('--token <number>', 'the token that you have of the lock', parseCount)
+    .option('--lock <name>', 'fail if your fencing token (--token) for this lock is stale')
+    .option('--token <number>', 'your fencing token for the lock given with --lock', parseCount)
 }
 
 /** How long a broker may think about a question. */
@@ -99,20 +99,23 @@ export class BrokerHttp {
       } catch (error) {
         this.#goOn()
         if (error instanceof Error && error.name === 'TimeoutError')
-          throw new CliError(`the broker at ${address} does not answer`, EXIT_UNREACHABLE)
+          throw new CliError(`the HTTP request to the broker at ${address} timed out`, EXIT_UNREACHABLE)
         const cause = error instanceof Error && error.cause instanceof Error ? error.cause : null
         const isAbsent = cause !== null && NOT_THERE.has(Reflect.get(cause, 'code'))
         if (isAbsent && missed < this.#brokers.length) continue
         const fault = cause === null ? null : connectionBroke(asked, cause, { sent: false })
         if (fault instanceof SecurityError)
-          throw new CliError(`${fault.message} (see ssl.* in --command-config FILE)`, EXIT_UNREACHABLE)
+          throw new CliError(
+            `${fault.message} (check the ssl.* settings in the --command-config file)`,
+            EXIT_UNREACHABLE,
+          )
         if (error instanceof CliError) throw error
         const advice =
           cause !== null && Reflect.get(cause, 'code') === HUNG_UP
-            ? `what is there hangs up: if it wants TLS, ask at https://${address} or with --command-config FILE`
-            : "start one with 'millrace start --http HOST:PORT', or name another with --http HOST:PORT"
+            ? `the server closed the connection; if it requires TLS, use https://${address} or --command-config FILE`
+            : "start a broker with 'millrace start', or pass its HTTP address with --http HOST:PORT"
         throw new CliError(
-          `no broker serves HTTP at ${this.#brokers.map(formatAddress).join(' or ')} (${advice})`,
+          `cannot reach the broker's HTTP API at ${this.#brokers.map(formatAddress).join(' or ')} (${advice})`,
           EXIT_UNREACHABLE,
         )
       }
@@ -196,7 +199,9 @@ export class BrokerHttp {
   async jsonOf(response: Response): Promise<JsonResponse> {
     const body: unknown = await response.json().catch(() => null)
     if (typeof body !== 'object' || body === null)
-      throw new CliError(`what serves HTTP at ${this.address} is no broker of Millrace`)
+      throw new CliError(
+        `the HTTP server at ${this.address} did not return JSON: check that it is a Millrace broker`,
+      )
     return { status: response.status, isOk: response.ok, body }
   }
 }
@@ -211,7 +216,7 @@ export interface JsonResponse {
 /** The error for an answer that is a problem. `advice` goes behind what the problem says. */
 export function problemError({ status, body }: JsonResponse, advice = ''): CliError {
   const { detail = `HTTP status ${status}` } = body as { readonly detail?: unknown }
-  const login = status === NOT_AUTHENTICATED ? ' (see --command-config FILE)' : ''
+  const login = status === NOT_AUTHENTICATED ? ' (pass credentials with --command-config FILE)' : ''
   return new CliError(`${String(detail)}${login}${advice}`, EXIT_CODES[status] ?? EXIT_FAILED)
 }
 
@@ -246,6 +251,6 @@ function httpOf(text: string): readonly HttpBroker[] {
     return parseHttpBrokers(text)
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error
-    throw new CliError(`MILLRACE_HTTP is '${text}': ${error.message}`, EXIT_USAGE)
+    throw new CliError(`invalid MILLRACE_HTTP value '${text}': ${error.message}`, EXIT_USAGE)
   }
 }

@@ -60,7 +60,7 @@ function pinoLog(options: BrokerLogOptions): Logger {
   function tellDropped(): boolean {
     if (droppedCount === 0) return true
     isTelling = true
-    logger.error({ count: droppedCount }, 'log lines were dropped: nobody read them')
+    logger.error({ count: droppedCount }, 'dropped log lines because stderr was not being read fast enough')
     isTelling = false
     return droppedCount === 0
   }

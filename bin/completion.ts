@@ -32,7 +32,7 @@ function nodesOf(command: Command, path: readonly string[]): Node[] {
   }))
   const globals =
     command.parent === null ? [] : optionsOf(rootOf(command)).filter(({ word }) => word !== '--version')
-  const help: Word = { word: '--help', description: 'print the help', values: null }
+  const help: Word = { word: '--help', description: 'show help', values: null }
   const words = [...own, ...optionsOf(command), ...globals, help]
   return [
     { path: path.join(' '), words },

@@ -8,7 +8,9 @@ export function changesText(changes: ConfigChanges): string {
 function changeText(name: string, change: ConfigChange): string {
   if (change === null) return `${name} unset`
   if (typeof change === 'string') return `${name}=${change}`
-  return 'append' in change ? `${change.append} put to ${name}` : `${change.subtract} taken out of ${name}`
+  return 'append' in change
+    ? `${change.append} appended to ${name}`
+    : `${change.subtract} removed from ${name}`
 }
 
 /** Changes of a configuration, for a program: a text, null, `{"append":"…"}` or `{"subtract":"…"}` by the name of the entry. */

@@ -17,7 +17,9 @@ export function closeToOthers(path: string, logger: Logger): void {
     const { mode, uid } = statSync(path)
     if ((mode & OTHERS) === 0 || (mode & STICKY) !== 0 || uid !== process.getuid?.() || !isOwn(path)) return
     chmodSync(path, OWNERS_MODE)
-    logger.info('the data directory was open to other users of this machine: it is closed to them', { path })
+    logger.info('changed the data directory permissions to 0700 because other local users had access', {
+      path,
+    })
   } catch {
     // There is none yet, or it is about to be told what is wrong with it.
   }

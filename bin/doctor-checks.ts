@@ -6,8 +6,10 @@ import { freemem, totalmem } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { Environment } from '../src/base/environment.ts'
 import { type Address, formatAddress } from '../src/client/address.ts'
+import { loadBlockDecoder } from '../src/protocol/compression-lz4-block.ts'
 import { crc32cIsNative } from '../src/protocol/crc32c.ts'
 import type { FileSystem } from '../src/storage/files/file-system.ts'
+import { bindFlock } from '../src/storage/files/flock.ts'
 import { StorageError } from '../src/storage/files/storage-error.ts'
 import { loadJournal } from '../src/storage/journal/journal-loader.ts'
 import { formatBytes } from './progress.ts'
@@ -54,36 +56,40 @@ export function checkNode(version: string = process.versions.node): Diagnosis {
     : { check: 'node', verdict: 'ok', what: `Node ${version}` }
 }
 
-/** The native packages and what they are for; without the first the data directory can't be locked. */
-const ADDONS = [
-  { name: 'fs-ext', verdict: 'bites', loss: 'the data directory cannot be locked' },
-  { name: 'snappy', verdict: 'advice', loss: 'snappy batches cannot be read or written' },
-  { name: 'lz4', verdict: 'advice', loss: 'lz4 batches cannot be read or written' },
-  { name: 'koffi', verdict: 'advice', loss: 'fetches go through memory instead of sendfile(2)' },
-] as const satisfies readonly { name: string; verdict: Verdict; loss: string }[]
+type PackageLoader = (name: string) => unknown
 
-/** Checks that native packages load. */
-export function checkAddons(load: (name: string) => unknown = require): Diagnosis[] {
+/** The features that need a native package. Each probe throws if no package for the feature loads. */
+const NATIVE_FEATURES: readonly { probe(load: PackageLoader): unknown; verdict: Verdict; loss: string }[] = [
+  { probe: bindFlock, verdict: 'bites', loss: 'the broker cannot start' },
+  { probe: (load) => load('snappy'), verdict: 'advice', loss: 'snappy batches cannot be read or written' },
+  { probe: loadBlockDecoder, verdict: 'advice', loss: 'lz4 batches cannot be read' },
+  {
+    probe: (load) => load('koffi'),
+    verdict: 'advice',
+    loss: 'fetch responses are copied through memory instead of using sendfile(2)',
+  },
+]
+
+/** Checks that native packages load. The optional fs-ext and lz4 may be missing if their fallbacks load. */
+export function checkAddons(load: PackageLoader = require): Diagnosis[] {
   const missing: Diagnosis[] = []
-  for (const { name, verdict, loss } of ADDONS) {
+  for (const { probe, verdict, loss } of NATIVE_FEATURES) {
     try {
-      load(name)
+      probe(load)
     } catch (error) {
       const [reason] = (error instanceof Error ? error.message : String(error)).split('\n')
-      missing.push({
-        check: 'addons',
-        verdict,
-        what: `${name} does not load, ${loss}: npm rebuild ${name} (${reason})`,
-      })
+      missing.push({ check: 'addons', verdict, what: `${loss}: ${reason}. Run 'npm ci --include=optional'` })
     }
   }
   if (!crc32cIsNative)
     missing.push({
       check: 'addons',
       verdict: 'advice',
-      what: '@node-rs/crc32 does not load, checksums are slower: npm install --include=optional',
+      what: "failed to load @node-rs/crc32, so checksums are slower: run 'npm install --include=optional'",
     })
-  return missing.length > 0 ? missing : [{ check: 'addons', verdict: 'ok', what: 'all native packages load' }]
+  return missing.length > 0
+    ? missing
+    : [{ check: 'addons', verdict: 'ok', what: 'all required native addons loaded' }]
 }
 
 /** Checks how many files and connections the process may have open. */
@@ -91,21 +97,21 @@ export function checkOpenFiles(limits: string | null = readText('/proc/self/limi
   const check = 'open files'
   const found = limits === null ? null : /^Max open files\s+(\d+|unlimited)/m.exec(limits)
   if (found === null || found === undefined)
-    return { check, verdict: 'ok', what: 'the limit cannot be read on this system' }
+    return { check, verdict: 'ok', what: 'cannot read the open file limit on this system' }
   const limit = found[1] === 'unlimited' ? Number.POSITIVE_INFINITY : Number(found[1])
   if (limit < OPEN_FILES_MIN)
     return {
       check,
       verdict: 'bites',
-      what: `at most ${limit}: raise it (ulimit -n ${OPEN_FILES_GOOD}), each partition and connection takes some`,
+      what: `the open file limit of ${limit} is too low for partitions and connections: raise it with 'ulimit -n ${OPEN_FILES_GOOD}'`,
     }
   if (limit < OPEN_FILES_GOOD)
     return {
       check,
       verdict: 'advice',
-      what: `at most ${limit}: enough for ${Math.floor(limit / 4)} partitions or so; raise it for more (ulimit -n ${OPEN_FILES_GOOD})`,
+      what: `the open file limit of ${limit} is enough for about ${Math.floor(limit / 4)} partitions: for more, run 'ulimit -n ${OPEN_FILES_GOOD}'`,
     }
-  return { check, verdict: 'ok', what: `at most ${found[1]}` }
+  return { check, verdict: 'ok', what: `limit ${found[1]}` }
 }
 
 /** Checks how much memory is free for a broker, within the limit of its container. */
@@ -114,9 +120,13 @@ export function checkMemory(): Diagnosis {
   const limit = limitText === undefined || limitText === 'max' ? Number.POSITIVE_INFINITY : Number(limitText)
   const available = /^MemAvailable:\s+(\d+) kB/m.exec(readText('/proc/meminfo') ?? '')
   const free = Math.min(limit, available === null ? freemem() : Number(available[1]) * 1024)
-  const what = `${formatBytes(free)} to be had of ${formatBytes(Math.min(limit, totalmem()))}`
+  const what = `${formatBytes(free)} of ${formatBytes(Math.min(limit, totalmem()))} available`
   return free < MEMORY_BYTES_MIN
-    ? { check: 'memory', verdict: 'bites', what: `${what}: a broker needs ${formatBytes(MEMORY_BYTES_MIN)}` }
+    ? {
+        check: 'memory',
+        verdict: 'bites',
+        what: `${what}: a broker needs at least ${formatBytes(MEMORY_BYTES_MIN)} of memory`,
+      }
     : { check: 'memory', verdict: 'ok', what }
 }
 
@@ -137,11 +147,11 @@ export function checkPort(address: Address, option: '--listen' | '--http'): Prom
 function portFault(error: NodeJS.ErrnoException, option: string): string {
   switch (error.code) {
     case 'EADDRINUSE':
-      return `in use: stop what listens there (a broker that already runs?), or choose another with ${option}`
+      return `already in use: stop the process that uses this port (possibly another broker), or choose another port with ${option}`
     case 'EACCES':
-      return `not permitted: choose a port from 1024 on with ${option}`
+      return `permission denied: choose a port of 1024 or higher with ${option}`
     case 'EADDRNOTAVAIL':
-      return `this machine has no such address: choose another with ${option}`
+      return `not an address of this machine: choose another address with ${option}`
     default:
       return error.message
   }
@@ -154,13 +164,13 @@ export function checkClock(nowMs: number, fileMs: number | null): Diagnosis {
     return {
       check: 'clock',
       verdict: 'bites',
-      what: `it says ${now}: set it, record timestamps and retention go by it`,
+      what: `the system time ${now} is wrong: set the clock, because record timestamps and retention depend on it`,
     }
   if (fileMs !== null && Math.abs(fileMs - nowMs) > CLOCK_SKEW_MS_MAX)
     return {
       check: 'clock',
       verdict: 'bites',
-      what: `it says ${now}, a file written now says ${new Date(fileMs).toISOString()}: have one clock (NTP) on this machine and its file server`,
+      what: `the system time is ${now}, but a new file has the timestamp ${new Date(fileMs).toISOString()}: synchronize this machine and its file server with NTP`,
     }
   return { check: 'clock', verdict: 'ok', what: now }
 }
@@ -170,16 +180,28 @@ const FILE_SYSTEMS: Readonly<Record<number, { name: string; verdict: Verdict; wh
   16914836: {
     name: 'tmpfs',
     verdict: 'advice',
-    why: 'it is memory: nothing survives a restart of the machine',
+    why: 'this file system is in memory, so all data is lost on reboot',
   },
   2240043254: {
     name: 'ramfs',
     verdict: 'advice',
-    why: 'it is memory: nothing survives a restart of the machine',
+    why: 'this file system is in memory, so all data is lost on reboot',
   },
-  26985: { name: 'NFS', verdict: 'advice', why: 'fsync and locks are only as good as the server' },
-  4283649346: { name: 'CIFS', verdict: 'bites', why: 'locks and fsync cannot be relied on' },
-  2035054128: { name: 'overlayfs', verdict: 'advice', why: 'it goes with its container: mount a volume' },
+  26985: {
+    name: 'NFS',
+    verdict: 'advice',
+    why: 'fsync and file locks are only as reliable as the NFS server',
+  },
+  4283649346: {
+    name: 'CIFS',
+    verdict: 'bites',
+    why: 'file locks and fsync are not reliable on this file system',
+  },
+  2035054128: {
+    name: 'overlayfs',
+    verdict: 'advice',
+    why: 'data is deleted with the container; mount a volume for the data directory',
+  },
 }
 
 /** Checks a data directory: permissions, room, speed of fsync, lock, journal, and the clock of the files. */
@@ -199,7 +221,7 @@ export async function checkDataDirectory(
     found.push({
       check: 'data directory',
       verdict: 'bites',
-      what: `${path} is not a directory: choose another with --data`,
+      what: `${path} is not a directory: choose another data directory with --data`,
     })
     return [...found, checkClock(environment.wallMs(), null)]
   }
@@ -207,11 +229,11 @@ export async function checkDataDirectory(
     found.push({
       check: 'data directory',
       verdict: 'bites',
-      what: `no permission to write in ${place}: change its owner, or choose another with --data`,
+      what: `no permission to write to ${place}: change its owner, or choose another data directory with --data`,
     })
     return [...found, checkClock(environment.wallMs(), null)]
   }
-  found.push({ check: 'data directory', verdict: 'ok', what: exists ? path : `${path} will be made` })
+  found.push({ check: 'data directory', verdict: 'ok', what: exists ? path : `${path} will be created` })
   found.push(...(await checkRoom(place)))
   const probe = await probeDisk(place, environment)
   found.push(probe.diagnosis, checkClock(environment.wallMs(), probe.fileMs))
@@ -232,16 +254,24 @@ async function checkRoom(place: string): Promise<Diagnosis[]> {
   const found: Diagnosis[] = []
   const what = `${formatBytes(free)} free`
   if (free < FREE_BYTES_MIN)
-    found.push({ check, verdict: 'bites', what: `${what}: free some, or choose another place with --data` })
+    found.push({
+      check,
+      verdict: 'bites',
+      what: `${what}: free up disk space, or choose another data directory with --data`,
+    })
   else if (free < FREE_BYTES_GOOD)
     found.push({
       check,
       verdict: 'advice',
-      what: `${what}: mind log.retention.bytes, a full disk refuses writes`,
+      what: `${what}: the broker rejects writes when the disk is full, so consider setting log.retention.bytes`,
     })
   else found.push({ check, verdict: 'ok', what })
   if (files > 0 && ffree < 1_000)
-    found.push({ check, verdict: 'bites', what: `${ffree} inodes free: files cannot be made` })
+    found.push({
+      check,
+      verdict: 'bites',
+      what: `only ${ffree} inodes are free: the broker will fail to create files`,
+    })
   const known = FILE_SYSTEMS[type]
   if (known !== undefined) found.push({ check, verdict: known.verdict, what: `${known.name}: ${known.why}` })
   return found
@@ -290,13 +320,13 @@ export function syncDiagnosis(times: readonly number[]): Diagnosis {
     return {
       check,
       verdict: 'advice',
-      what: `${what}: a slow disk, and each acks=all waits for it; batch more in the producer (linger.ms)`,
+      what: `${what}: the disk is slow, and every acks=all write waits for fsync; increase linger.ms in producers to batch more`,
     }
   if (median < SYNC_MS_UNREAL)
     return {
       check,
       verdict: 'advice',
-      what: `${what}: too quick for a disk; whether it survives a power cut is up to what lies below`,
+      what: `${what}: fsync is too fast for a physical disk; check that the storage keeps data after a power failure`,
     }
   return { check, verdict: 'ok', what }
 }
@@ -310,13 +340,13 @@ async function checkContents(path: string, fileSystem: FileSystem): Promise<Diag
       const holder = readText(join(path, '.lock')) ?? ''
       const lock = await fileSystem.lock(join(path, '.lock'), holder)
       lock.release()
-      found.push({ check: 'lock', verdict: 'ok', what: 'held by nobody' })
+      found.push({ check: 'lock', verdict: 'ok', what: 'not held by any process' })
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       found.push({
         check: 'lock',
         verdict: 'bites',
-        what: `${error.message}: stop that process, or choose another directory with --data`,
+        what: `${error.message}: stop that process, or choose another data directory with --data`,
       })
       return found
     }
@@ -324,8 +354,8 @@ async function checkContents(path: string, fileSystem: FileSystem): Promise<Diag
   try {
     const journal = await loadJournal(fileSystem, path)
     const ended = journal.wasClosed
-      ? 'closed in order'
-      : 'not closed in order: the next start checks the logs'
+      ? 'shut down cleanly'
+      : 'not shut down cleanly: the next start will run log recovery'
     found.push({ check: 'journal', verdict: 'ok', what: `${journal.groups.size} partitions, ${ended}` })
   } catch (error) {
     if (!(error instanceof StorageError)) throw error

@@ -84,7 +84,7 @@ export function batchLine(batch: BatchFields): string {
   if (batch.compression !== 'none') parts.push(String(batch.compression))
   if (batch.transactional) parts.push('transactional')
   if (batch.control) parts.push('control')
-  parts.push(`crc ${batch.crc.toString(16).padStart(8, '0')}${batch.valid ? '' : ' BROKEN'}`)
+  parts.push(`crc ${batch.crc.toString(16).padStart(8, '0')}${batch.valid ? '' : ' INVALID'}`)
   return parts.join('  ')
 }
 

@@ -46,5 +46,5 @@ export function formatParts(format: string, tokens: string): FormatPart[] {
 
 function unknownToken(name: string, tokens: string): CliError {
   const known = [...tokens].map((token) => `%${token}`).join(' ')
-  return new CliError(`unknown token '%${name}' in --format: use ${known} %%`, EXIT_USAGE)
+  return new CliError(`unknown token '%${name}' in --format: valid tokens are ${known} %%`, EXIT_USAGE)
 }

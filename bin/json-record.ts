@@ -5,13 +5,13 @@ import { CliError } from './exit-code.ts'
 /** Parses a record out of a line as `consume --json` prints it. Throws CliError with the number of the line. */
 export function recordOfLine(line: Buffer, number: number): OutgoingRecord {
   const fail = (what: string): never => {
-    throw new CliError(`line ${number} ${what}`)
+    throw new CliError(`input line ${number} ${what}`)
   }
   let parsed: unknown
   try {
     parsed = JSON.parse(line.toString('utf8'))
   } catch {
-    fail('is not JSON')
+    fail('is not valid JSON')
   }
   return recordOfJson(parsed, fail)
 }

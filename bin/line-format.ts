@@ -22,19 +22,20 @@ export function compileLineFormat(format: string): (line: Buffer, number: number
   const fields = fieldsOf(parts)
   return (line, number) => {
     const fail = (what: string): never => {
-      throw new CliError(`line ${number} ${what}`)
+      throw new CliError(`input line ${number} ${what}`)
     }
-    if (!line.subarray(0, start.length).equals(start)) fail(`does not begin with '${start}'`)
+    if (!line.subarray(0, start.length).equals(start))
+      fail(`does not start with '${start}', which --format requires`)
     let record: OutgoingRecord = { key: null, value: null, headers: [] }
     let position = start.length
     for (const { token, encoding, end } of fields) {
       const next = end === null ? line.length : line.indexOf(end, position)
-      if (next < 0) return fail(`has no '${end}' behind its %${token}`)
+      if (next < 0) return fail(`has no '${end}' after %${token}, which --format requires`)
       const bytes = line.subarray(position, next)
       record = { ...record, ...memberOf(token, decoded(bytes, encoding), fail) }
       position = next + (end?.length ?? 0)
     }
-    if (position < line.length) fail('is longer than --format says')
+    if (position < line.length) fail('has extra text after the end of the --format pattern')
     return record
   }
 }
@@ -45,15 +46,13 @@ function fieldsOf(parts: readonly FormatPart[]): Field[] {
     if (Buffer.isBuffer(part)) continue
     const next = parts[index + 1]
     if (next !== undefined && !Buffer.isBuffer(next))
-      throw new CliError(
-        `--format: something must stand between %${part.token} and %${next.token}`,
-        EXIT_USAGE,
-      )
+      throw new CliError(`--format needs a separator between %${part.token} and %${next.token}`, EXIT_USAGE)
     if (fields.some(({ token }) => token === part.token))
-      throw new CliError(`--format names %${part.token} twice`, EXIT_USAGE)
+      throw new CliError(`--format contains %${part.token} more than once`, EXIT_USAGE)
     fields.push({ ...part, end: next ?? null })
   }
-  if (fields.length === 0) throw new CliError(`--format names nothing: use %k %v %p %T %h`, EXIT_USAGE)
+  if (fields.length === 0)
+    throw new CliError('--format must contain at least one of %k %v %p %T %h', EXIT_USAGE)
   return fields
 }
 
@@ -66,7 +65,8 @@ function memberOf(token: string, bytes: Buffer, fail: (what: string) => never): 
   if (token === 'v') return { value: bytes }
   const text = bytes.toString('utf8')
   if (token === 'h') return { headers: headersOf(text, fail) }
-  if (!/^\d{1,15}$/.test(text)) return fail(`has '${text}' for its %${token}, which is no whole number`)
+  if (!/^\d{1,15}$/.test(text))
+    return fail(`has '${text}' for %${token}, which must be a non-negative integer`)
   return token === 'p' ? { partition: Number(text) } : { timestampMs: Number(text) }
 }
 
@@ -74,7 +74,7 @@ function headersOf(text: string, fail: (what: string) => never): RecordHeader[] 
   if (text === '') return []
   return text.split(',').map((pair) => {
     const equals = pair.indexOf('=')
-    if (equals <= 0) return fail(`has '${pair}' for a header, which is not name=value`)
+    if (equals <= 0) return fail(`has an invalid header '${pair}': expected name=value`)
     return { key: pair.slice(0, equals), value: Buffer.from(pair.slice(equals + 1)) }
   })
 }

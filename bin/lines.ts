@@ -25,7 +25,7 @@ export async function* linesOf(chunks: AsyncIterable<Buffer>): AsyncGenerator<Bu
     parts.push(chunk.subarray(start))
     partBytes += chunk.length - start
     if (partBytes > LINE_BYTES_MAX)
-      throw new CliError(`a line of the input is longer than ${LINE_BYTES_MAX} bytes`)
+      throw new CliError(`an input line exceeds the limit of ${LINE_BYTES_MAX} bytes`)
   }
   if (partBytes > 0) yield Buffer.concat(parts)
 }

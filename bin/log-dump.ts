@@ -48,7 +48,7 @@ export async function logDump(
   const dump: Dump = { io, json, fileSystem, options, exitCode: EXIT_OK }
   const files: string[] = []
   for (const path of paths) files.push(...(await filesUnder(fileSystem, path)))
-  if (files.length === 0) throw new CliError(`there is nothing to dump in ${paths.join(', ')}`)
+  if (files.length === 0) throw new CliError(`no log files found in ${paths.join(', ')}`)
   for (const [index, file] of files.entries()) {
     if (!json) await io.out(`${index > 0 ? '\n' : ''}${file}\n`)
     await dumpFile(dump, file)
@@ -75,7 +75,7 @@ async function dumpFile(dump: Dump, path: string): Promise<void> {
   const lines = linesOf(name, bytes)
   if (lines === null)
     throw new CliError(
-      `cannot tell what ${path} is: dump takes .log, .index, .timeindex, .txnindex, .snapshot, raft.journal, raft.snapshot, and the text files beside them`,
+      `unsupported file type: ${path} (log dump reads .log, .index, .timeindex, .txnindex and .snapshot files, raft.journal, raft.snapshot, checkpoints and metadata files)`,
     )
   for (const fields of lines) await tell(dump, path, fields)
 }
@@ -98,7 +98,8 @@ function linesOf(name: string, bytes: Buffer): Record<string, unknown>[] | null 
   if (name.endsWith('.txnindex')) return decodeAborted(bytes, baseOffset).map((entry) => ({ ...entry }))
   if (name.endsWith('.snapshot') && /^\d{20}/.test(name)) {
     const entries = readProducerSnapshot(bytes)
-    if (!Array.isArray(entries)) throw new CliError(`${name} is no producer snapshot: ${entries.fault}`)
+    if (!Array.isArray(entries))
+      throw new CliError(`${name} is not a valid producer snapshot: ${entries.fault}`)
     return entries.map((entry) => ({ ...entry }))
   }
   if (name.startsWith('raft.journal')) return journalLines(bytes)
@@ -114,7 +115,8 @@ function linesOf(name: string, bytes: Buffer): Record<string, unknown>[] | null 
 
 function offsetLines(bytes: Buffer, baseOffset: number): Record<string, unknown>[] {
   const index = OffsetIndex.decode(bytes, Number.MAX_SAFE_INTEGER)
-  if (index === null) throw new CliError('the entries of the index are out of order: run millrace log check')
+  if (index === null)
+    throw new CliError("the offset index is corrupt (entries are out of order): run 'millrace log check'")
   return Array.from({ length: index.count }, (_, entry) => ({
     offset: baseOffset + index.lastAt(entry),
     position: index.positionAt(entry),
@@ -123,7 +125,8 @@ function offsetLines(bytes: Buffer, baseOffset: number): Record<string, unknown>
 
 function timeLines(bytes: Buffer, baseOffset: number): Record<string, unknown>[] {
   const index = TimeIndex.decode(bytes)
-  if (index === null) throw new CliError('the entries of the index are out of order: run millrace log check')
+  if (index === null)
+    throw new CliError("the time index is corrupt (entries are out of order): run 'millrace log check'")
   return Array.from({ length: index.count }, (_, entry) => ({
     timestamp: index.timestampAt(entry),
     offset: baseOffset + index.offsetAt(entry),
@@ -145,7 +148,7 @@ function journalLines(bytes: Buffer): Record<string, unknown>[] {
 function snapshotLines(bytes: Buffer): Record<string, unknown>[] {
   const snapshot = decodeSnapshot(bytes)
   if (snapshot === null)
-    throw new CliError('the snapshot of the journal is not whole: run millrace log check')
+    throw new CliError("the Raft journal snapshot is incomplete or corrupt: run 'millrace log check'")
   return [...snapshot.groups.values()].map(({ ref, topicId, marks, ...rest }) => ({
     group: ref,
     lsn: snapshot.lsn,
@@ -167,7 +170,7 @@ async function dumpLog(dump: Dump, path: string): Promise<void> {
       if (next.done === true) {
         if (next.value !== null) {
           dump.exitCode = EXIT_FAILED
-          io.note(`${path} at ${next.value.filePosition}: ${next.value.what}`)
+          io.note(`${path} at byte ${next.value.filePosition}: ${next.value.what}`)
         }
         return
       }
@@ -213,6 +216,6 @@ async function dumpBatch(dump: Dump, path: string, batch: DumpedBatch): Promise<
   } catch (error) {
     if (!(error instanceof MalformedRecordsError || error instanceof DecompressionError)) throw error
     dump.exitCode = EXIT_FAILED
-    io.note(`${path} at ${batch.filePosition}: the records can't be read: ${error.message}`)
+    io.note(`${path} at byte ${batch.filePosition}: cannot decode the records: ${error.message}`)
   }
 }

@@ -17,11 +17,11 @@ export type PartitionOf = TopicMetadata['partitions'][number] & { readonly topic
 export async function partitionsOf({ cluster }: Session, word: string): Promise<PartitionOf[]> {
   const [, topic, index] = /^(.+?)(?::(\d{1,9}))?$/.exec(word) ?? []
   if (topic === undefined || topic.endsWith(':'))
-    throw new CliError(`'${word}' names no partition: TOPIC:PARTITION does, such as orders:0`, EXIT_USAGE)
+    throw new CliError(`invalid partition '${word}': expected TOPIC:PARTITION, such as orders:0`, EXIT_USAGE)
   const { partitions } = await findTopic(cluster, topic).catch((error: unknown) => {
     if (!/^\d+$/.test(word) || !isKafkaError(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
     throw new CliError(
-      `there is no topic ${word}: partition ${word} of a topic is TOPIC:${word}`,
+      `topic ${word} does not exist: to refer to partition ${word} of a topic, write TOPIC:${word}`,
       EXIT_NOT_FOUND,
     )
   })

@@ -6,7 +6,7 @@ import { withNearNames } from './near-names.ts'
 import { report, type Session } from './session.ts'
 
 /** The help text of `--regex`. */
-export const REGEX_HELP = 'names are regular expressions, each for a whole name'
+export const REGEX_HELP = 'treat names as regular expressions that must match the whole name'
 
 /** The topics that arguments name; with `regex` those that an expression matches, internal ones never. */
 export async function namedTopics(

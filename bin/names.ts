@@ -38,7 +38,7 @@ export function parseSelection(text: string): TopicSelection {
     list === '' ||
     (list !== undefined && !/^\d{1,9}(,\d{1,9})*$/.test(list))
   )
-    throw new CliError(`--topic takes NAME or NAME:PARTITION,PARTITION: not '${text}'`, EXIT_USAGE)
+    throw new CliError(`invalid --topic '${text}': expected NAME or NAME:PARTITION,PARTITION`, EXIT_USAGE)
   return { topic, partitions: list === undefined ? null : list.split(',').map(Number) }
 }
 
@@ -48,7 +48,7 @@ export function parseSelections(
   partition: number | undefined,
 ): TopicSelection[] | null {
   if (partition !== undefined && texts?.length !== 1)
-    throw new CliError('--partition needs exactly one --topic', EXIT_USAGE)
+    throw new CliError('--partition requires exactly one --topic', EXIT_USAGE)
   const selections = texts?.map(parseSelection) ?? null
   if (partition === undefined || selections === null) return selections
   return selections.map(({ topic, partitions }) => ({

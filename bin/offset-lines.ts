@@ -20,7 +20,8 @@ export function parseOffsetLines(text: string, path: string): OffsetLine[] {
     const trimmed = line.trim()
     if (trimmed === '' || trimmed.startsWith('#')) return []
     const [, topic, partition, offset] = /^"?([^\s,"]+)"?[\s,]+(\d{1,9})[\s,]+(\d{1,15})$/.exec(trimmed) ?? []
-    if (topic === undefined) throw new CliError(`line ${index + 1} of ${path} is not TOPIC PARTITION OFFSET`)
+    if (topic === undefined)
+      throw new CliError(`invalid line ${index + 1} in ${path}: expected TOPIC PARTITION OFFSET`)
     return [{ topic, partition: Number(partition), offset: Number(offset) }]
   })
 }

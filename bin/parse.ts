@@ -7,14 +7,14 @@ const COUNT_MAX = 2 ** 31 - 1
 /** A whole number from 1. */
 export function parseCount(text: string): number {
   const count = parseWhole(text)
-  if (count === 0) throw new InvalidArgumentError('it must be at least 1.')
+  if (count === 0) throw new InvalidArgumentError('expected a positive integer.')
   return count
 }
 
 /** A whole number from 0. */
 export function parseWhole(text: string): number {
   if (!/^\d{1,10}$/.test(text) || Number(text) > COUNT_MAX)
-    throw new InvalidArgumentError(`it must be a whole number up to ${COUNT_MAX}.`)
+    throw new InvalidArgumentError(`expected an integer from 0 to ${COUNT_MAX}.`)
   return Number(text)
 }
 
@@ -22,13 +22,13 @@ export function parseWhole(text: string): number {
 export function parseInteger(text: string): number {
   const value = Number(text)
   if (!/^[+-]?\d{1,15}$/.test(text) || !Number.isSafeInteger(value))
-    throw new InvalidArgumentError('it must be a whole number.')
+    throw new InvalidArgumentError('expected an integer.')
   return value
 }
 
 /** A whole number of 64 bits with its sign, as the text that it is. */
 export function parseAmount(text: string): string {
-  if (int64Of(text) === null) throw new InvalidArgumentError('it must be a whole number of at most 64 bits.')
+  if (int64Of(text) === null) throw new InvalidArgumentError('expected a signed 64-bit integer.')
   return text
 }
 
@@ -39,20 +39,20 @@ export function parseByteRate(text: string): number {
   const [, digits, unit] = /^(\d{1,12})([KMG]?)B?$/i.exec(text) ?? []
   const rate = Number(digits) * BYTE_UNITS[(unit ?? '').toUpperCase()]!
   if (digits === undefined || rate < 1 || !Number.isSafeInteger(rate))
-    throw new InvalidArgumentError('it must be bytes a second, such as 20MB.')
+    throw new InvalidArgumentError('expected a rate in bytes per second, such as 20MB.')
   return rate
 }
 
 /** The path of a directory. One without a name, as of a variable that is not set, would be the current one. */
 export function parseDirectory(text: string): string {
-  if (text === '') throw new InvalidArgumentError('the directory has no name.')
+  if (text === '') throw new InvalidArgumentError('the directory path is empty.')
   return text
 }
 
 /** An offset, from 0. */
 export function parseOffset(text: string): number {
   const offset = parseInteger(text)
-  if (offset < 0) throw new InvalidArgumentError('it must be a whole number from 0.')
+  if (offset < 0) throw new InvalidArgumentError('expected an offset of 0 or more.')
   return offset
 }
 
@@ -65,8 +65,7 @@ const EVERY_INTERFACE = ''
 export function parseListen(text: string): Address {
   refuseOtherSchemes(text, 'PLAINTEXT')
   const address = parseAddress(text, { host: EVERY_INTERFACE })
-  if (address === null)
-    throw new InvalidArgumentError('it must be HOST:PORT or :PORT, for instance 0.0.0.0:9092.')
+  if (address === null) throw new InvalidArgumentError('expected HOST:PORT or :PORT, such as 0.0.0.0:9092.')
   return address
 }
 
@@ -76,7 +75,7 @@ export function parseAdvertised(text: string): Address {
   const address = parseAddress(text)
   if (address === null)
     throw new InvalidArgumentError(
-      'it must be HOST:PORT, with a host that clients can reach: broker.example:9092.',
+      'expected HOST:PORT with a host that clients can reach, such as broker.example:9092.',
     )
   return address
 }
@@ -90,7 +89,9 @@ export function collectPeers(text: string, before: readonly Address[] = []): rea
 export function parsePeer(text: string): Address {
   const address = text.trim().startsWith(':') ? null : parseAddress(text, { port: PEER_PORT })
   if (address === null)
-    throw new InvalidArgumentError('it must be HOST:PORT, where that broker has its --peer: 10.0.0.1:9192.')
+    throw new InvalidArgumentError(
+      "expected the HOST:PORT of another broker's --peer listener, such as 10.0.0.1:9192.",
+    )
   return address
 }
 
@@ -98,8 +99,7 @@ export function parsePeer(text: string): Address {
 export function parseHttp(text: string): Address {
   refuseOtherSchemes(text, 'http')
   const address = parseAddress(text.replace(/^http:\/\/|\/$/gi, ''), { host: EVERY_INTERFACE })
-  if (address === null)
-    throw new InvalidArgumentError('it must be HOST:PORT or :PORT, for instance 127.0.0.1:9644.')
+  if (address === null) throw new InvalidArgumentError('expected HOST:PORT or :PORT, such as 127.0.0.1:9644.')
   return address
 }
 
@@ -120,7 +120,7 @@ export function parseHttpBrokers(text: string): readonly HttpBroker[] {
 function refuseOtherSchemes(text: string, served: 'PLAINTEXT' | 'http'): void {
   const scheme = /^([\w.+-]+):\/\//.exec(text.trim())?.[1]
   if (scheme !== undefined && scheme.toLowerCase() !== served.toLowerCase())
-    throw new InvalidArgumentError(`only ${served}:// is served here, not ${scheme}://.`)
+    throw new InvalidArgumentError(`this option supports only ${served}://, not ${scheme}://.`)
 }
 
 /** Gathers whole numbers from 0 with commas between them; repeated options add to them. */
@@ -154,6 +154,6 @@ export function collectPairs(
 
 function splitPair(text: string): [string, string] {
   const equals = text.indexOf('=')
-  if (equals <= 0) throw new InvalidArgumentError('it must be of the form name=value.')
+  if (equals <= 0) throw new InvalidArgumentError('expected NAME=VALUE.')
   return [text.slice(0, equals), text.slice(equals + 1)]
 }

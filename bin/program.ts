@@ -38,54 +38,68 @@ import { CliError, EXIT_OK, EXIT_USAGE } from './exit-code.ts'
 import type { Io } from './io.ts'
 import { BOOTSTRAP_DEFAULT, report, type SessionOptions } from './session.ts'
 import { VERSION } from './version.ts'
-import { Wiring } from './wiring.ts'
+import { helpWidth, Wiring } from './wiring.ts'
+
+type AddCommands = (program: Command, wiring: Wiring) => void
+
+/** The top-level commands, under their headings in `millrace --help`. */
+const COMMAND_GROUPS: Readonly<Record<string, readonly AddCommands[]>> = {
+  'Run a broker:': [startCommand, doctorCommand],
+  'Topics and records:': [
+    topicCommands,
+    produceCommand,
+    consumeCommand,
+    groupCommands,
+    transactionCommands,
+    recordsCommands,
+  ],
+  'Services:': [
+    limitCommands,
+    counterCommands,
+    scheduleCommands,
+    delayedCommands,
+    lockCommands,
+    webhookCommands,
+    dlqCommands,
+  ],
+  'Cluster operations:': [
+    clusterCommands,
+    brokerCommands,
+    partitionCommands,
+    configCommands,
+    quotaCommands,
+    backupCommands,
+  ],
+  'Security:': [
+    securityCommands,
+    userCommands,
+    aclCommands,
+    roleCommands,
+    apiKeyCommands,
+    tokenCommands,
+    auditCommand,
+  ],
+  'Diagnostics and recovery:': [benchCommand, profileCommands, logCommands, unsafeRecoverCommand],
+  'Other:': [completionCommand, helpCommand],
+}
 
 /** The whole command line. Its commands leave their exit code in `wiring`. */
 export function buildProgram(wiring: Wiring): Command {
   const program = rootCommand(wiring.io)
-  startCommand(program, wiring)
-  topicCommands(program, wiring)
-  produceCommand(program, wiring)
-  consumeCommand(program, wiring)
-  groupCommands(program, wiring)
-  recordsCommands(program, wiring)
-  configCommands(program, wiring)
-  quotaCommands(program, wiring)
-  userCommands(program, wiring)
-  tokenCommands(program, wiring)
-  aclCommands(program, wiring)
-  roleCommands(program, wiring)
-  auditCommand(program, wiring)
-  apiKeyCommands(program, wiring)
-  limitCommands(program, wiring)
-  counterCommands(program, wiring)
-  scheduleCommands(program, wiring)
-  lockCommands(program, wiring)
-  delayedCommands(program, wiring)
-  dlqCommands(program, wiring)
-  webhookCommands(program, wiring)
-  transactionCommands(program, wiring)
-  partitionCommands(program, wiring)
-  clusterCommands(program, wiring)
-  brokerCommands(program, wiring)
-  backupCommands(program, wiring)
-  benchCommand(program, wiring)
-  securityCommands(program, wiring)
-  doctorCommand(program, wiring)
-  profileCommands(program, wiring)
-  logCommands(program, wiring)
-  unsafeRecoverCommand(program, wiring)
-  completionCommand(program, wiring)
-  helpCommand(program)
+  for (const [heading, group] of Object.entries(COMMAND_GROUPS)) {
+    program.commandsGroup(heading)
+    for (const addCommands of group) addCommands(program, wiring)
+  }
+  wiring.details(
+    program,
+    "Run 'millrace help COMMAND' for the options and examples of a command.",
+    'Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 broker unreachable.',
+  )
   wiring.example(
     program,
     'millrace start --data ./millrace-data',
     'echo hello | millrace produce greetings',
     'millrace consume greetings --exit-at-end',
-  )
-  program.addHelpText(
-    'after',
-    '\nExit codes: 0 done, 1 failed, 2 wrong command line, 3 what was named does not exist, 4 no broker could be reached.',
   )
   return program
 }
@@ -98,17 +112,17 @@ function isJson(program: Command): boolean {
 function rootCommand(io: Io): Command {
   const bold = (text: string): string => `\x1b[1m${text}\x1b[22m`
   const program = new Command('millrace')
-    .description('Millrace: a Kafka-compatible log broker, and the tools to use one')
+    .description('Millrace: a Kafka-compatible message broker and its command-line client')
     .version(VERSION, '--version', 'print the version')
     .option(
       '-b, --bootstrap <host:port>',
-      `a broker to begin with; several with commas (default: $${BOOTSTRAP}, or ${BOOTSTRAP_DEFAULT})`,
+      `Kafka addresses of brokers, comma-separated (default: $${BOOTSTRAP}, or ${BOOTSTRAP_DEFAULT})`,
     )
     .option(
       '--command-config <file>',
-      `how to log in and whom to trust, as for Kafka’s tools: client.properties (default: $${COMMAND_CONFIG})`,
+      `TLS and SASL settings in Kafka's client.properties format (default: $${COMMAND_CONFIG})`,
     )
-    .option('-J, --json', 'print data and errors as JSON, one object a line')
+    .option('-J, --json', 'print output and errors as JSON, one object per line')
     .hook('preAction', () => {
       const { commandConfig, bootstrap } = program.opts<{
         readonly commandConfig?: string
@@ -118,16 +132,20 @@ function rootCommand(io: Io): Command {
       if (bootstrap !== undefined) io.variables[BOOTSTRAP] = bootstrap
     })
     .exitOverride()
-    .showHelpAfterError('(--help tells more)')
-    .configureHelp({ showGlobalOptions: true, ...(io.colourOut ? { styleTitle: bold } : {}) })
+    .showHelpAfterError('(add --help for usage)')
+    .configureHelp({
+      showGlobalOptions: true,
+      subcommandTerm: (command) => command.name(),
+      ...(io.colourOut ? { styleTitle: bold } : {}),
+    })
     .configureOutput({
       writeOut: (text) => void io.out(text),
       // What is wrong with the line is told once, by `run`.
       writeErr: (text) => {
         if (!isJson(program)) io.note(text.trimEnd())
       },
-      getOutHelpWidth: () => io.columns ?? 100,
-      getErrHelpWidth: () => io.columns ?? 100,
+      getOutHelpWidth: () => helpWidth(io),
+      getErrHelpWidth: () => helpWidth(io),
       getOutHasColors: () => io.colourOut,
       getErrHasColors: () => io.colourNote,
     })
@@ -139,7 +157,7 @@ function helpCommand(program: Command): void {
   program
     .helpCommand(false)
     .command('help [command...]')
-    .description('show the help of a command')
+    .description('show help for a command')
     .helpOption(false)
     .action((words: string[]) => {
       let found = program
@@ -176,7 +194,8 @@ export async function run(words: readonly string[], io: Io): Promise<number> {
     if (!(error instanceof CommanderError)) throw error
     if (error.exitCode === 0) return EXIT_OK
     if (!isJson(program)) return EXIT_USAGE
-    const message = error.code === 'commander.help' ? 'no command is named' : error.message
+    const message =
+      error.code === 'commander.help' ? 'missing command: add --help to list the commands' : error.message
     return report(io, true, new CliError(message.replace(/^error: /, ''), EXIT_USAGE))
   }
 }

@@ -15,7 +15,7 @@ export async function readReassignment(path: string): Promise<ListedReplicas[]> 
   const listed = (await readJson(path)) as { readonly partitions?: unknown } | null
   const partitions = listed?.partitions
   if (!Array.isArray(partitions))
-    throw new CliError(`${path} has no "partitions", as the file of a plan has`, EXIT_USAGE)
+    throw new CliError(`${path} is not a reassignment plan: the "partitions" array is missing`, EXIT_USAGE)
   const plan = partitions.map((one: Partial<Record<string, unknown>> | null, at) => {
     const { topic, partition, replicas } = one ?? {}
     if (
@@ -26,14 +26,14 @@ export async function readReassignment(path: string): Promise<ListedReplicas[]> 
     )
       return { topic, partition, replicas }
     throw new CliError(
-      `${path}: entry ${at + 1} of "partitions" needs a "topic", a "partition" and "replicas", which are numbers`,
+      `${path}: entry ${at + 1} of "partitions" needs "topic" (a name), "partition" (a number) and "replicas" (a list of broker IDs)`,
       EXIT_USAGE,
     )
   })
   const named = new Set<string>()
   for (const { topic, partition } of plan) {
     const name = `${topic} [${partition}]`
-    if (named.has(name)) throw new CliError(`${path} names ${name} twice`, EXIT_USAGE)
+    if (named.has(name)) throw new CliError(`${path} lists partition ${name} more than once`, EXIT_USAGE)
     named.add(name)
   }
   return plan
@@ -51,7 +51,7 @@ export async function readTopics(path: string): Promise<string[]> {
   const topics = Array.isArray(listed?.topics) ? listed.topics : []
   const names = topics.map((one: { readonly topic?: unknown } | null) => one?.topic)
   if (names.length > 0 && names.every((name) => typeof name === 'string')) return names
-  throw new CliError(`${path} has no "topics" with a "topic" each`, EXIT_USAGE)
+  throw new CliError(`${path} is not a topic list: expected {"topics": [{"topic": "NAME"}]}`, EXIT_USAGE)
 }
 
 async function readJson(path: string): Promise<unknown> {

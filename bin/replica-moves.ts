@@ -24,7 +24,7 @@ export interface MovePlan extends TopicPartition {
 export function waitMsOf(wait: string | undefined): number | null {
   const waitMs = wait === undefined ? null : parseDuration(wait)
   if (wait !== undefined && waitMs === null)
-    throw new CliError(`--wait takes a duration such as 10m: not '${wait}'`, EXIT_USAGE)
+    throw new CliError(`invalid --wait '${wait}': expected a duration such as 10m`, EXIT_USAGE)
   return waitMs
 }
 
@@ -55,7 +55,9 @@ export async function carryOut(
   const exitCodes = refused.map((error) => report(io, json, error))
   const stuck = done.filter(({ isLed }) => !isLed)
   if (stuck.length > 0 && !json)
-    io.note(`without a leader, and moved only when there is one again: ${namesOf(stuck)}`)
+    io.note(
+      `these partitions have no leader, so their reassignment starts only after one is elected: ${namesOf(stuck)}`,
+    )
   return exitCodes[0] ?? EXIT_OK
 }
 
@@ -81,7 +83,9 @@ export async function cancelMoves(
   const cancelled = decisions.filter(({ error }) => error === null)
   if (!json)
     io.note(
-      cancelled.length === 0 ? 'no partition is being moved' : `not moved any more: ${namesOf(cancelled)}`,
+      cancelled.length === 0
+        ? 'no reassignments in progress'
+        : `cancelled the reassignment of ${namesOf(cancelled)}`,
     )
   return exitCode
 }
@@ -110,18 +114,18 @@ export async function untilMoved(
       total = Math.max(total, moves.length)
       const left = moves.length > 0 ? moves : await elsewhere(session, planned)
       if (left.length === 0) {
-        if (!json) io.note('all replicas are where they should be')
+        if (!json) io.note('reassignment complete')
         return EXIT_OK
       }
       if (moves.length > 0) goingMs = environment.monotonicMs()
       else if (environment.monotonicMs() - goingMs > HEARD_MS)
         throw new CliError(
-          `not where they were to be: ${namesOf(left)}. Somebody has called that off, or moved them elsewhere`,
+          `the replicas of ${namesOf(left)} do not match the plan: the reassignment was cancelled or replaced by another one`,
           EXIT_FAILED,
         )
       if (isStopped || environment.monotonicMs() + LOOK_MS > endMs)
         throw new CliError(
-          `still being moved: ${namesOf(left)}. That goes on: 'millrace partition move' shows how far, and --cancel takes it back`,
+          `stopped waiting for the reassignment of ${namesOf(left)}, which continues in the background: run 'millrace partition move' to see progress, or add --cancel to cancel it`,
           EXIT_FAILED,
         )
       const parts = io.statusColumns === null ? [] : await copiedParts(cluster, moves)

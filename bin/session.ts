@@ -99,7 +99,7 @@ export async function openCluster(
   const bootstrap = parseBootstrap(text, KAFKA_PORT)
   if (bootstrap === null)
     throw new CliError(
-      `'${text}' is not a bootstrap address: give HOST:PORT, or several with commas`,
+      `invalid bootstrap address '${text}': expected HOST:PORT, or a comma-separated list`,
       EXIT_USAGE,
     )
   try {
@@ -114,8 +114,8 @@ export async function openCluster(
     if (!(error instanceof ConnectionError || error instanceof TimeoutError)) throw error
     const advice =
       error instanceof SecurityError
-        ? 'see --command-config FILE: security.protocol, ssl.truststore.location, sasl.mechanism'
-        : "start one with 'millrace start', or name another with --bootstrap HOST:PORT"
+        ? 'check security.protocol, ssl.truststore.location and sasl.mechanism in the --command-config file'
+        : "start a broker with 'millrace start', or pass its address with --bootstrap HOST:PORT"
     throw new CliError(`cannot reach a broker: ${error.message} (${advice})`, EXIT_UNREACHABLE)
   }
 }

@@ -21,16 +21,16 @@ export function startFault(error: unknown, options: BrokerOptions): unknown {
   const directory = options.dataDirectory
   if (error instanceof PeerRequestError || error instanceof PeerRefusedError)
     return new CliError(
-      `the cluster of ${(options.get('peer.join') ?? options.get('peer.founders'))?.join(', ')} is not joined: ${error.message}`,
+      `failed to join the cluster at ${(options.get('peer.join') ?? options.get('peer.initial.brokers'))?.join(', ')}: ${error.message}`,
     )
   const tooOld = error instanceof Error && error.cause instanceof ReleaseTooOldError ? error.cause : error
   if (tooOld instanceof ReleaseTooOldError) return new CliError(tooOld.message)
   if (error instanceof NotAMemberError)
     return new CliError(
-      `${error.message} (to be a member again it begins with an empty data directory: choose one with --data, and a member with --join)`,
+      `${error.message} (to rejoin the cluster, start with an empty --data directory and --join)`,
     )
   if (error instanceof FoundingError)
-    return new CliError(`no cluster is founded by --peers: ${error.message}`)
+    return new CliError(`failed to form a cluster from --peers: ${error.message}`)
   if (error instanceof TlsError) return new CliError(error.message, EXIT_USAGE)
   if (error instanceof StorageError) return new CliError(storageFault(error, directory))
   if (isSystemError(error)) {
@@ -46,13 +46,13 @@ export function startFault(error: unknown, options: BrokerOptions): unknown {
 function storageFault(error: StorageError, directory: string): string {
   switch (error.fault) {
     case 'locked':
-      return `the data directory ${directory} is ${holderOf(error)}: stop that one, or choose another with --data`
+      return `the data directory ${directory} is ${holderOf(error)}: stop that process, or choose another directory with --data`
     case 'no-space':
-      return `there is no room left for ${error.path}: free some space, or choose another place with --data`
+      return `not enough disk space to write ${error.path}: free up space, or choose another data directory with --data`
     case 'mismatch':
-      return `${error.message} (the data directory belongs to another broker: choose another with --data)`
+      return `${error.message} (the data directory belongs to another broker: choose a different one with --data)`
     case 'corrupt':
-      return `${error.message} (the data is damaged: bring back a copy, or start empty with another --data)`
+      return `${error.message} (the data is corrupt: run 'millrace log check', restore a backup, or start with an empty --data directory)`
     default:
       return (isSystemError(error.cause) ? directoryFault(error.cause, directory) : null) ?? error.message
   }
@@ -70,16 +70,16 @@ function listenFault(error: SystemError, options: BrokerOptions): string {
   const option = `${listenOption(error, options)}HOST:PORT`
   switch (error.code) {
     case 'EADDRINUSE':
-      return `${address} is in use: stop what listens there, or choose another with ${option}`
+      return `${address} is already in use: stop the process that uses it, or choose another address with ${option}`
     case 'EACCES':
-      return `no permission to listen at ${address}: choose a port from 1024 on with ${option}`
+      return `no permission to listen on ${address}: choose a port of 1024 or higher with ${option}`
     case 'EADDRNOTAVAIL':
-      return `this machine has no address ${host}: choose one that it has with ${option}`
+      return `cannot listen on ${host}, which is not an address of this machine: choose a local address with ${option}`
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
-      return `the host of ${address} is not known: choose an address of this machine with ${option}`
+      return `cannot resolve the host name in ${address}: choose a local address with ${option}`
     default:
-      return `cannot listen at ${address}: ${error.message}`
+      return `cannot listen on ${address}: ${error.message}`
   }
 }
 
@@ -106,18 +106,18 @@ function directoryFault(error: SystemError, directory: string): string | null {
   switch (error.code) {
     case 'EACCES':
     case 'EPERM':
-      return `no permission for the data directory ${directory}: change its owner, or choose another with --data`
+      return `no permission to access the data directory ${directory}: change its owner, or choose another directory with --data`
     case 'EROFS':
-      return `the data directory ${directory} can only be read: choose another with --data`
+      return `the data directory ${directory} is on a read-only file system: choose another directory with --data`
     case 'ENOSPC':
     case 'EDQUOT':
-      return `there is no room left in ${directory}: free some space, or choose another place with --data`
+      return `no disk space left in ${directory}: free up space, or choose another data directory with --data`
     case 'ENOTDIR':
     case 'EEXIST':
-      return `${directory} is not a directory: choose another with --data`
+      return `${directory} is not a directory: choose another data directory with --data`
     case 'EMFILE':
     case 'ENFILE':
-      return 'too many files are open: raise the limit of open files (ulimit -n)'
+      return 'too many open files: raise the limit with ulimit -n'
     default:
       return null
   }

@@ -15,10 +15,7 @@ export function startScreen(io: Io, broker: RunningBroker, options: BrokerOption
   const option = address === BOOTSTRAP_DEFAULT ? '' : ` --bootstrap ${address}`
   const command = commandName(io.variables)
   const facts: readonly (readonly [name: string, value: string])[] = [
-    [
-      'listens at',
-      `${broker.listeners.map(formatAddress).join(', ')} ${dim('(Kafka protocol, without TLS)')}`,
-    ],
+    ['Kafka', broker.listeners.map(formatAddress).join(', ')],
     ['HTTP', httpFact(broker, dim)],
     ...limitFacts(options),
     ['data', broker.dataDirectory],
@@ -29,14 +26,15 @@ export function startScreen(io: Io, broker: RunningBroker, options: BrokerOption
 
 ${facts.map(([name, value]) => `  ${name.padEnd(10)}  ${value}`).join('\n')}
 
-Use it from another terminal:
+Try it from another terminal:
   echo hello | ${command} produce greetings${option}
   ${command} consume greetings${option}
-or with any Kafka client:
+Or connect any Kafka client:
   kcat -b ${address} -L
   new Kafka({ brokers: ['${address}'] })  ${dim('// kafkajs')}
 
-${command} --help lists what else there is, docs/operations/running.md tells how to run it. Ctrl-C or SIGTERM stops it.
+Run ${command} --help for all commands, or read docs/getting-started.md.
+Press Ctrl-C to stop the broker.
 `
 }
 
@@ -52,22 +50,22 @@ function commandName(variables: Io['variables']): string {
 }
 
 function httpFact({ http }: RunningBroker, dim: (text: string) => string): string {
-  if (http === null) return `off ${dim('(--http HOST:PORT chooses where it is served)')}`
+  if (http === null) return `off ${dim('(enable it with --http HOST:PORT)')}`
   const url = `http://${formatAddress(dialled(http))}`
-  return `${url}/docs, ${url}/health/ready, ${url}/metrics`
+  return `${url}/docs ${dim('(also /health/ready and /metrics)')}`
 }
 
 /** The ports for rate limits that were asked for. */
 function limitFacts({ respListener, rlsListener }: BrokerOptions): readonly (readonly [string, string])[] {
   const fact = (name: string, listener: Address | null): readonly (readonly [string, string])[] =>
-    listener === null ? [] : [[name, `rate limits at ${formatAddress(listener)}`]]
-  return [...fact('Redis', respListener), ...fact('Envoy', rlsListener)]
+    listener === null ? [] : [[name, formatAddress(listener)]]
+  return [...fact('Redis', respListener), ...fact('Envoy RLS', rlsListener)]
 }
 
 function durabilityFact(options: BrokerOptions): string {
   return options.get('durability') === 'fsync'
-    ? 'acks=all is answered when the records are on the disk (fsync)'
-    : 'acks=all is answered before the records are on the disk (durability=cached)'
+    ? 'acks=all writes are fsynced to disk before they are acknowledged'
+    : 'acks=all writes are acknowledged before they reach the disk (durability=cached)'
 }
 
 /** An address that a client on this machine can use: a wildcard cannot be dialled. */

@@ -77,7 +77,7 @@ export function brokerOptionsOf({ values, places }: Pick<Settings, 'values' | 'p
     return options
   } catch (error) {
     if (!(error instanceof OptionsError)) throw error
-    throw new CliError(error.faults.map((fault) => placed(fault, places)).join('; '), EXIT_USAGE)
+    throw new CliError(error.errors.map((fault) => placed(fault, places)).join('; '), EXIT_USAGE)
   }
 }
 
@@ -86,26 +86,26 @@ export function brokerOptionsOf({ values, places }: Pick<Settings, 'values' | 'p
  * then fail in ways that nobody understands. null: it has none.
  */
 function loopbackFault(options: BrokerOptions): string | null {
-  const others = [...(options.get('peer.join') ?? []), ...(options.get('peer.founders') ?? [])]
+  const others = [...(options.get('peer.join') ?? []), ...(options.get('peer.initial.brokers') ?? [])]
   const other = others.find((address) => !isLoopback(hostAndPortOf(address).host))
   if (other === undefined) return null
   const peer = options.peerListener
   if (peer !== null && isLoopback(peer.host) && options.get('peer.advertised.listener') === null)
-    return `${other} is on another machine, where ${formatAddress(peer)} does not lead to this broker: give it --peer :${peer.port}`
+    return `broker ${other} is on another machine and cannot reach this broker's peer listener at ${formatAddress(peer)}: start this broker with --peer :${peer.port}`
   // One for programs of the same machine may stand beside one for others.
   const isForOthers = ({ name, host, port }: BrokerOptions['listeners'][number]): boolean =>
     !isLoopback(options.advertisedAddress(name, { localHost: host, localPort: port }).host)
   const [client] = options.listeners
   if (client === undefined || options.listeners.some(isForOthers)) return null
-  return `${other} is on another machine, whose clients do not reach this broker at ${formatAddress(client)}: give it --listen :${client.port}`
+  return `broker ${other} is on another machine, but remote clients cannot reach this broker at ${formatAddress(client)}: start this broker with --listen :${client.port}`
 }
 
 /** The fault of a broker that everybody on the network could use, where nobody has said that they may; null: it has none. */
 function openFault(options: BrokerOptions): string | null {
   const open = openListeners(options)
   if (open.length === 0) return null
-  const are = open.length === 1 ? `the listener ${open[0]} is` : `the listeners ${open.join(' and ')} are`
-  return `${are} open to others than this machine, and nobody there has to say who they are: \`millrace security init\` makes a secure broker of it, --insecure lets everybody use it`
+  const are = open.length === 1 ? `listener ${open[0]} accepts` : `listeners ${open.join(' and ')} accept`
+  return `${are} remote connections without authentication: run 'millrace security init' to set up TLS and users, or pass --insecure`
 }
 
 const EMPTY: FileSettings = { values: new Map(), places: new Map(), ignored: [] }
@@ -128,7 +128,8 @@ function ownSettings(options: SettingsOptions, file: ReadonlyMap<string, string>
   if (options.peer !== undefined || !has('peer.listener'))
     settings.set('peer.listener', options.peer ? formatAddress(options.peer) : PEER_DEFAULT)
   if (options.join !== undefined) settings.set('peer.join', formatAddress(options.join))
-  if (options.peers !== undefined) settings.set('peer.founders', options.peers.map(formatAddress).join(','))
+  if (options.peers !== undefined)
+    settings.set('peer.initial.brokers', options.peers.map(formatAddress).join(','))
   for (const [name, value] of Object.entries(options.set ?? {})) settings.set(name, value)
   return settings
 }
@@ -154,7 +155,7 @@ function readProperties(path: string): ReturnType<typeof propertiesOf> {
     if (error instanceof OptionsError) throw new CliError(`${path}: ${error.message}`, EXIT_USAGE)
     const { code, message } = error as NodeJS.ErrnoException
     throw new CliError(
-      code === 'ENOENT' ? `there is no file ${path}` : `cannot read ${path}: ${message}`,
+      code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`,
       EXIT_USAGE,
     )
   }

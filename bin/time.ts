@@ -52,7 +52,7 @@ export function parseStart(given: string, nowMs: number, option = '--from'): Sta
     if (!Number.isNaN(timestampMs)) return { kind: 'timestamp', timestampMs }
   }
   throw new CliError(
-    `${option} takes beginning, end, an offset, -5 (so many before the end), a duration back from now (1h), a time (2026-01-31T12:00:00Z) or @MILLISECONDS: not '${given}'`,
+    `invalid ${option} '${given}': expected beginning, end, an offset, -5 (5 before the end), a duration ago (1h), a time (2026-01-31T12:00:00Z) or @MILLISECONDS`,
     EXIT_USAGE,
   )
 }

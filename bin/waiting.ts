@@ -21,7 +21,7 @@ export function tellObstacles(io: Io, json: boolean, obstacles: Obstacles): () =
     if (obstacle === null && isTold) {
       isTold = false
       told.clear()
-      io.note(json ? JSON.stringify({ waiting: null }) : 'going on')
+      io.note(json ? JSON.stringify({ waiting: null }) : 'resumed')
     } else if (obstacle !== null && environment.monotonicMs() - obstacle.sinceMs >= SILENT_MS) {
       isTold = true
       if (!told.has(obstacle.text)) say(obstacle.text)

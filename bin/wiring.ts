@@ -2,6 +2,13 @@ import type { Command } from 'commander'
 import type { Io } from './io.ts'
 import { reporting, type Session, type SessionOptions, withSession } from './session.ts'
 
+const HELP_WIDTH_MAX = 100
+
+/** The width at which help is wrapped: the terminal's, up to a readable maximum. */
+export function helpWidth({ columns }: Io): number {
+  return Math.min(columns ?? HELP_WIDTH_MAX, HELP_WIDTH_MAX)
+}
+
 /** Ties commands to what runs them: the one place that knows both commander and the exit code. */
 export class Wiring {
   readonly io: Io
@@ -21,6 +28,20 @@ export class Wiring {
   async local(command: Command, action: (io: Io, json: boolean) => Promise<number>): Promise<void> {
     const json = command.optsWithGlobals<SessionOptions>().json === true
     this.exitCode = await reporting(this.io, json, () => action(this.io, json))
+  }
+
+  /**
+   * Adds paragraphs below the options in a command's help. Call it before `example`. Paragraphs are wrapped to the
+   * terminal width, except those that start with a space, such as tables.
+   */
+  details(command: Command, ...paragraphs: readonly string[]): void {
+    command.addHelpText('after', () => {
+      const help = command.createHelp()
+      const width = helpWidth(this.io)
+      return paragraphs
+        .map((text) => `\n${text.startsWith(' ') ? text : help.boxWrap(text, width)}`)
+        .join('\n')
+    })
   }
 
   /** Ends the help of a command with how it is used. */

@@ -34,8 +34,11 @@ const steps: readonly Step[] = [
   look('format and lint', 'biome', 'check', '.'),
   look('codecs', 'node', 'dist/scripts/generate-codecs.js', '--check'),
   look('docs/reference/configuration.md', 'node', 'dist/scripts/generate-options.js', '--check'),
+  look('docs/reference/cli.md', 'node', 'dist/scripts/generate-cli-doc.js', '--check'),
   look('docs/reference/protocol.md', 'node', 'dist/scripts/generate-protocol-doc.js', '--check'),
   look('docs/reference/openapi.json', 'node', 'dist/scripts/generate-openapi.js', '--check'),
+  look('docs/reference/http.md', 'node', 'dist/scripts/generate-http-doc.js', '--check'),
+  look('docs/reference/metrics.md', 'node', 'dist/scripts/generate-metrics-doc.js', '--check'),
   look('types of the HTTP client', 'node', 'dist/scripts/generate-client.js', '--check'),
   build,
 ]

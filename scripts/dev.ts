@@ -46,7 +46,7 @@ while (!isEnding) {
 async function start(): Promise<Child | null> {
   const command = [builtFile('bin/millrace.cjs'), 'start', '--data', data, '--log-level', 'debug', '--json']
   const ready = { pattern: /^\{.*"port":.*\}$/m, withinMs: START_MS }
-  const next = 'a change of the source starts it anew, ctrl-C ends it'
+  const next = 'it restarts when a source file changes; press Ctrl-C to stop'
   try {
     const args = [...command, ...process.argv.slice(2)]
     const { child, said } = await startChild(process.execPath, args, ready, { isShown: true })
@@ -54,7 +54,7 @@ async function start(): Promise<Child | null> {
     console.log(`broker on ${host}:${port}, data in ${data}; ${next}`)
     return child
   } catch {
-    console.log(`the broker did not come up; ${next}`)
+    console.log(`the broker failed to start; ${next}`)
     return null
   }
 }
@@ -78,7 +78,8 @@ async function isBuilt(): Promise<boolean> {
     directory: packageRoot,
     timeoutMs: BUILD_MS,
   })
-  if (code !== 0) console.log(`${stdout}${stderr}it does not compile: the broker runs on as it was`)
+  if (code !== 0)
+    console.log(`${stdout}${stderr}the build failed: the broker keeps running the previous build`)
   return code === 0
 }
 

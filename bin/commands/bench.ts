@@ -65,7 +65,7 @@ async function bench(session: Session, options: BenchOptions): Promise<number> {
   } finally {
     unsubscribe()
     if (options.topic === undefined && options.keep !== true) await deleteTopic(cluster, topic)
-    else if (!json) io.note(`the records are in topic ${topic}`)
+    else if (!json) io.note(`the benchmark records are in topic ${topic}`)
   }
 }
 
@@ -183,7 +183,7 @@ async function tell({ io, json }: Session, result: Result): Promise<void> {
   const [p50, p95, p99, p999, max] = latencies ?? []
   const rates = { recordsPerSecond: records / seconds, megabytesPerSecond: bytes / seconds / 1e6 }
   const percentiles = latencies === null ? {} : { latencyMs: { p50, p95, p99, p999, max } }
-  await io.out(`${JSON.stringify({ what, records, seconds, bytes, ...rates, ...percentiles })}\n`)
+  await io.out(`${JSON.stringify({ phase: what, records, seconds, bytes, ...rates, ...percentiles })}\n`)
 }
 
 function resultTable({ io }: Session, options: BenchOptions, results: readonly Result[]): string {
@@ -209,18 +209,25 @@ function resultTable({ io }: Session, options: BenchOptions, results: readonly R
 export function benchCommand(program: Command, wiring: Wiring): void {
   const command = program
     .command('bench')
-    .description('write records to a topic of its own, read them again, and tell how quick that was')
-    .option('--records <count>', 'how many', parseCount, 100_000)
-    .option('--record-bytes <count>', 'of what size', parseCount, 1_024)
-    .option('--partitions <count>', 'over how many partitions', parseCount, 1)
-    .addOption(acksOption('whose storing is waited for'))
-    .addOption(
-      new Option('--compression <codec>', 'how batches are compressed').choices(COMPRESSIONS).default('none'),
+    .description('measure produce and consume throughput and latency')
+    .option('--records <count>', 'number of records', parseCount, 100_000)
+    .option('--record-bytes <count>', 'size of each record in bytes', parseCount, 1_024)
+    .option('--partitions <count>', 'number of partitions in the temporary topic', parseCount, 1)
+    .addOption(acksOption('acknowledgments to wait for: all in-sync replicas, the leader only, or none'))
+    .addOption(new Option('--compression <codec>', 'compression codec').choices(COMPRESSIONS).default('none'))
+    .option(
+      '--rate <count>',
+      'records per second; set this to measure latency (default: unlimited)',
+      parseCount,
     )
-    .option('--rate <count>', 'so many records a second (default: as many as go), for latencies', parseCount)
-    .option('--topic <name>', 'a topic that is there, and stays (default: a new one, deleted at the end)')
-    .option('--keep', 'do not delete the topic at the end')
+    .option('--topic <name>', 'use this existing topic (default: a temporary topic)')
+    .option('--keep', 'do not delete the temporary topic')
     .action((options: BenchOptions) => wiring.client(command, (session) => bench(session, options)))
+  wiring.details(
+    command,
+    'The benchmark runs one client in one process against any Kafka-compatible broker. Without ' +
+      '--rate, latencies include the time that records spend in a full send queue.',
+  )
   wiring.example(
     command,
     'millrace bench --records 1000000 --partitions 4',

@@ -30,7 +30,7 @@ const VOTE_MS_MAX = 30_000
 
 /** The options of the commands that give a broker less to do, or nothing. */
 interface DutyOptions {
-  readonly off?: boolean
+  readonly disable?: boolean
   readonly cancel?: boolean
   readonly dryRun?: boolean
   readonly wait?: string
@@ -52,7 +52,7 @@ async function memberOf(
   const broker = brokers.find(({ brokerId }) => brokerId === id)
   if (broker !== undefined) return { broker, brokers }
   const ids = brokers.map(({ brokerId }) => brokerId).join(', ')
-  throw new CliError(`there is no broker ${id}: the cluster has ${ids}`, EXIT_NOT_FOUND)
+  throw new CliError(`broker ${id} does not exist (broker IDs in this cluster: ${ids})`, EXIT_NOT_FOUND)
 }
 
 /** A broker that others can take over from. Throws CliError where there are none, or it is not there itself. */
@@ -63,23 +63,23 @@ async function relievable(session: Session, id: number): Promise<BrokerDescripti
   ])
   if (!brokers.some(({ brokerId, fenced }) => brokerId !== id && !fenced && !duties.has(brokerId)))
     throw new CliError(
-      `no other broker is there to take over from broker ${id}: start one first`,
+      `no other active broker can take over from broker ${id}: start another broker first`,
       EXIT_FAILED,
     )
   return broker
 }
 
-/** `broker maintenance`: others lead, while the broker follows as before; `off` ends that. */
+/** `broker maintenance`: others lead, while the broker follows as before; `disable` ends that. */
 async function brokerMaintenance(session: Session, id: number, options: DutyOptions): Promise<number> {
   const waitMs = waitMsOf(options.wait)
   const before = (await brokerDuties(session.cluster)).get(id)
   if (before === 'draining' || before === 'leaving')
     throw new CliError(
-      `broker ${id} is ${before}, and gives its leaderships away already: 'millrace broker drain ${id} --cancel' ends that`,
+      `cannot change maintenance mode while broker ${id} is ${before}: run 'millrace broker drain ${id} --cancel' first`,
       EXIT_FAILED,
     )
-  if (options.off === true) {
-    const exitCode = await endDuty(session, id, 'leads and gets replicas as others do again')
+  if (options.disable === true) {
+    const exitCode = await endDuty(session, id, 'is out of maintenance mode and can lead partitions again')
     await leadAgain(session, id)
     return exitCode
   }
@@ -88,12 +88,17 @@ async function brokerMaintenance(session: Session, id: number, options: DutyOpti
   const alone = (await replicasOn(session, id)).filter(({ replicas }) => replicas.length === 1)
   if (alone.length > 0 && !session.json)
     session.io.note(
-      `nobody else can lead ${namesOf(alone.map(({ topic, index }) => ({ topic, partition: index })))}: there is no other replica`,
+      `broker ${id} remains the leader of partitions that have no other replica: ${namesOf(alone.map(({ topic, index }) => ({ topic, partition: index })))}`,
     )
   const leads = async (): Promise<readonly PartitionOf[]> =>
     (await everyPartition(session, true)).filter(({ leaderId }) => leaderId === id)
-  if (waitMs !== null) await untilNone(session, waitMs, 'handing over', leads)
-  return tell(session, id, 'maintenance', `broker ${id} is in maintenance: others lead. --off ends it`)
+  if (waitMs !== null) await untilNone(session, waitMs, 'transferring leadership', leads)
+  return tell(
+    session,
+    id,
+    'maintenance',
+    `broker ${id} is in maintenance mode: other brokers take over as leaders until you pass --disable`,
+  )
 }
 
 /** `broker drain` and `broker decommission`: all that a broker has goes to others. */
@@ -106,8 +111,9 @@ async function brokerDrain(
   const { cluster } = session
   const waitMs = waitMsOf(options.wait)
   if (options.cancel === true) {
-    if (waitMs !== null || options.dryRun === true) throw new CliError('--cancel goes alone', EXIT_USAGE)
-    const exitCode = await endDuty(session, id, 'keeps what it has')
+    if (waitMs !== null || options.dryRun === true)
+      throw new CliError('--cancel cannot be used with --wait or --dry-run', EXIT_USAGE)
+    const exitCode = await endDuty(session, id, 'is active again and keeps its remaining replicas')
     const leaving = (await movesUnderWay(cluster)).filter(({ removing }) => removing.includes(id))
     if (leaving.length > 0)
       await reassign(
@@ -117,7 +123,12 @@ async function brokerDrain(
     return exitCode
   }
   if (duty === 'leaving' && !(await isMember(session, id)))
-    return tell(session, id, 'gone', `the cluster has no broker ${id}, or none any more`)
+    return tell(
+      session,
+      id,
+      'removed',
+      `broker ${id} is not in the cluster; it may have been removed already`,
+    )
   const { fenced } = await relievable(session, id)
   if (options.dryRun === true) return showShare(session, id, fenced)
   await giveDuty(cluster, id, duty)
@@ -126,10 +137,10 @@ async function brokerDrain(
   const next =
     duty === 'leaving'
       ? fenced
-        ? 'the cluster forgets it by itself'
-        : 'stop it then; some ten seconds later the cluster forgets it by itself'
-      : '--cancel takes it back'
-  const state = waitMs === null ? 'gives all that it has to others' : 'has nothing left'
+        ? 'the cluster unregisters it automatically'
+        : 'once it is drained and you stop it, the cluster unregisters it in about 10 seconds'
+      : 'pass --cancel to return it to service'
+  const state = waitMs === null ? 'is moving its replicas to other brokers' : 'has no replicas left'
   return tell(session, id, duty, `broker ${id} ${state}: ${next}`)
 }
 
@@ -139,7 +150,7 @@ async function untilNoVoter({ cluster, io: { environment } }: Session, id: numbe
   while ((await metadataVoters(cluster)).includes(id)) {
     if (environment.monotonicMs() > endMs)
       throw new CliError(
-        `broker ${id} still votes on the metadata, and no other takes over: do not stop it yet`,
+        `broker ${id} is still a voter in the metadata quorum, and no other broker has replaced it: do not stop it yet`,
         EXIT_FAILED,
       )
     await delay(environment, LOOK_MS)
@@ -185,18 +196,22 @@ async function showShare(session: Session, id: number, isFenced: boolean): Promi
   const directories = isFenced ? [] : await describeLogDirectories(cluster, id)
   const bytes = directories.flatMap(({ logs }) => logs).reduce((sum, log) => sum + log.bytes, 0)
   if (json) await io.out(`${JSON.stringify({ broker: id, replicas: partitions.length, bytes })}\n`)
-  else io.note(`broker ${id} has ${partitions.length} replicas, of ${formatBytes(bytes)}, to give to others`)
+  else
+    io.note(
+      `dry run: ${partitions.length} replicas (${formatBytes(bytes)}) would move from broker ${id} to other brokers`,
+    )
   return EXIT_OK
 }
 
 /** Says whether waiting longer for these partitions helps. */
 function outlookOf(partitions: readonly PartitionOf[], isNoneMoved: boolean): string {
   if (partitions.every(({ leaderId }) => leaderId < 0))
-    return "That has no leader, and can't be moved without one: see 'millrace cluster health'"
-  if (isNoneMoved) return 'None of it is moved yet: perhaps no other broker can take it'
+    return "These partitions cannot move because they have no leader: run 'millrace cluster health'"
+  if (isNoneMoved)
+    return 'No reassignment has started yet; there may be no broker that can take these replicas'
   return partitions.every(({ replicas }) => replicas.length === 1)
-    ? 'That has no other replica'
-    : 'The cluster goes on with it'
+    ? 'These partitions have no other replica'
+    : 'The operation continues in the background'
 }
 
 /** Waits until nothing is left. The cluster goes on when the waiting ends before. Throws CliError. */
@@ -227,15 +242,18 @@ async function untilNone(
       if (moves.length > 0) goingMs = nowMs
       const isStuck = from !== null && nowMs - goingMs > STUCK_MS
       if (isStuck && !(await brokerDuties(cluster)).has(from))
-        throw new CliError(`somebody has called it off: broker ${from} keeps ${names}`, EXIT_FAILED)
+        throw new CliError(
+          `the drain was cancelled by another client: broker ${from} keeps ${names}`,
+          EXIT_FAILED,
+        )
       if (isStuck)
         throw new CliError(
-          `no broker can take ${names}: start one more, and it goes on by itself; or let them have fewer replicas ('millrace partition move')`,
+          `no other broker can take the replicas of ${names}: add a broker and the drain resumes, or lower the replication factor with 'millrace partition move'`,
           EXIT_FAILED,
         )
       if (isStopped || nowMs + LOOK_MS > endMs)
         throw new CliError(
-          `still there: ${names}. ${outlookOf(partitions, from !== null && moves.length === 0)}`,
+          `stopped waiting, and the broker still has ${names}. ${outlookOf(partitions, from !== null && moves.length === 0)}`,
           EXIT_FAILED,
         )
       const parts = io.statusColumns === null ? [] : await copiedParts(cluster, moves)
@@ -254,15 +272,13 @@ async function brokerAdd(session: Session, id: number, options: AddOptions): Pro
   const waitMs = waitMsOf(options.wait)
   const isDone = options.dryRun !== true
   if (!(await isMember(session, id)))
-    throw new CliError(
-      `there is no broker ${id} yet: start it with --join, and it is one of the cluster`,
-      EXIT_NOT_FOUND,
-    )
+    throw new CliError(`broker ${id} has not joined the cluster: start it with --join first`, EXIT_NOT_FOUND)
   if (isDone) await giveDuty(session.cluster, id, null)
   const { brokers, partitions } = await balanceOf(session)
   const open = brokers.map((one) => (one.id === id ? { ...one, isOpen: true } : one))
   const plan = planBalance(open, partitions, id)
-  if (plan.length === 0 && !session.json) session.io.note(`broker ${id} has its share, or is getting it`)
+  if (plan.length === 0 && !session.json)
+    session.io.note(`nothing to move: broker ${id} already has, or is receiving, its share of replicas`)
   const exitCode = await carryOutPlan(session, plan, isDone, options.throttle)
   if (exitCode !== EXIT_OK || !isDone || waitMs === null) return exitCode
   return untilBalanced(session, plan, waitMs, options.throttle)
@@ -272,46 +288,52 @@ async function brokerAdd(session: Session, id: number, options: AddOptions): Pro
 export function brokerDutyCommands(broker: Command, wiring: Wiring): void {
   const add = broker
     .command('add')
-    .argument('<id>', 'its number', parseWhole)
-    .description('give a broker that has joined its share of replicas and leaders')
-    .option('-d, --dry-run', 'only show what would be moved')
+    .argument('<id>', 'broker ID', parseWhole)
+    .description('move a share of replicas and leaders to a broker that has joined')
+    .option('-d, --dry-run', 'show the plan without applying it')
     .option(
       '--throttle <rate>',
-      'copy at most so much a second (20MB); --wait takes that back at the end',
+      'limit replication to this many bytes per second, such as 20MB; --wait removes the limit when done',
       parseByteRate,
     )
-    .option('--wait <duration>', 'wait until it is done, so long (1h)')
+    .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 1h')
     .action((id: number, options: AddOptions) =>
       wiring.client(add, (session) => brokerAdd(session, id, options)),
     )
   wiring.example(add, 'millrace broker add 4 --wait 1h')
   const maintenance = broker
     .command('maintenance')
-    .argument('<id>', 'its number', parseWhole)
-    .description('let others lead instead of a broker, and give it no new replicas')
-    .option('--off', 'it leads again')
-    .option('--wait <duration>', 'wait until it leads nothing, so long (1m)')
+    .argument('<id>', 'broker ID', parseWhole)
+    .description('move leadership off a broker and assign it no new replicas')
+    .option('--disable', 'take the broker out of maintenance mode')
+    .option('--wait <duration>', 'wait up to this long until the broker leads no partitions, such as 1m')
     .action((id: number, options: DutyOptions) =>
       wiring.client(maintenance, (session) => brokerMaintenance(session, id, options)),
     )
+  wiring.details(
+    maintenance,
+    'The broker keeps its replicas and continues as a follower. It remains the leader of ' +
+      'partitions that no other broker can lead.',
+  )
   wiring.example(
     maintenance,
     'millrace broker maintenance 3 --wait 1m',
-    'millrace broker maintenance 3 --off',
+    'millrace broker maintenance 3 --disable',
   )
   const emptying = (name: string, duty: BrokerDuty, description: string): void => {
     const drain = broker
       .command(name)
-      .argument('<id>', 'its number', parseWhole)
+      .argument('<id>', 'broker ID', parseWhole)
       .description(description)
-      .option('-d, --dry-run', 'only show how much would be moved')
-      .option('--cancel', 'it keeps what it has')
-      .option('--wait <duration>', 'wait until it has nothing left, so long (1h)')
+      .option('-d, --dry-run', 'show how much data would move, without moving it')
+      .option('--cancel', 'stop moving replicas and return the broker to service')
+      .option('--wait <duration>', 'wait up to this long until the broker has no replicas, such as 1h')
       .action((id: number, options: DutyOptions) =>
         wiring.client(drain, (session) => brokerDrain(session, id, duty, options)),
       )
+    wiring.details(drain, 'The cluster moves the replicas in the background, even after this command exits.')
     wiring.example(drain, `millrace broker ${name} 3 --wait 1h`)
   }
-  emptying('drain', 'draining', 'give all that a broker has to others')
-  emptying('decommission', 'leaving', 'the same, and forget it once it has nothing left and has stopped')
+  emptying('drain', 'draining', 'move all replicas off a broker, which stays in the cluster')
+  emptying('decommission', 'leaving', 'drain a broker, then remove it from the cluster once it has stopped')
 }

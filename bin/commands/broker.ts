@@ -49,7 +49,7 @@ async function brokerList(session: Session): Promise<number> {
     { title: 'BROKER', numeric: true },
     { title: 'ADDRESS', name: true },
     { title: 'RACK' },
-    { title: 'LEADS', numeric: true },
+    { title: 'LEADERS', numeric: true },
     { title: 'REPLICAS', numeric: true },
     { title: 'IN SYNC', numeric: true },
     { title: 'ROLE' },
@@ -66,7 +66,7 @@ async function brokerDescribe(session: Session, ids: readonly string[]): Promise
   const missing = wanted.find((id) => !all.some(({ brokerId }) => brokerId === id))
   if (missing !== undefined)
     throw new CliError(
-      `there is no broker ${missing}: the cluster has ${all.map(({ brokerId }) => brokerId).join(', ')}`,
+      `broker ${missing} does not exist (broker IDs in this cluster: ${all.map(({ brokerId }) => brokerId).join(', ')})`,
       EXIT_NOT_FOUND,
     )
   for (const broker of all.filter(({ brokerId }) => wanted.includes(brokerId))) {
@@ -105,8 +105,8 @@ function textOf(broker: BrokerShare, directories: readonly LogDirectory[] | null
     `broker ${brokerId}${role === '' ? '' : ` (${role})`}`,
     `  address   ${host}:${port}`,
     `  rack      ${rack ?? '-'}`,
-    `  replicas  ${replicas}, of which ${inSync} in sync and ${leads} leading`,
-    ...(places ?? ['  data      it does not answer']),
+    `  replicas  ${replicas} (${inSync} in sync, leader of ${leads})`,
+    ...(places ?? ['  data      unknown (the broker did not respond)']),
   ]
   return `${lines.join('\n')}\n`
 }
@@ -116,8 +116,8 @@ function rolesOf({ controller, fenced, state }: BrokerShare): string {
   return roles.filter((role) => role !== '').join(', ')
 }
 
-function jsonOf({ brokerId, ...facts }: BrokerShare): object {
-  return { broker: brokerId, ...facts }
+function jsonOf({ brokerId, leads, ...facts }: BrokerShare): object {
+  return { broker: brokerId, leaders: leads, ...facts }
 }
 
 async function sharesOf({ cluster }: Session): Promise<BrokerShare[]> {
@@ -147,29 +147,30 @@ async function sharesOf({ cluster }: Session): Promise<BrokerShare[]> {
 async function brokerUnregister({ io, json, cluster }: Session, id: number): Promise<number> {
   await unregisterBroker(cluster, id)
   if (json) await io.out(`${JSON.stringify({ broker: id, unregistered: true })}\n`)
-  else io.note(`the cluster has forgotten broker ${id}`)
+  else io.note(`unregistered broker ${id}`)
   return EXIT_OK
 }
 
 /** The `broker` group of commands. */
 export function brokerCommands(program: Command, wiring: Wiring): void {
-  const broker = program.command('broker').description('show the brokers of the cluster')
+  const broker = program.command('broker').description('list, add, drain and remove brokers')
   const list = broker
     .command('list')
     .alias('ls')
-    .description('list the brokers, and how many partitions each leads and has')
+    .description('list brokers with their leader and replica counts')
     .action(() => wiring.client(list, brokerList))
   wiring.example(list, 'millrace broker list')
   const describe = broker
-    .command('describe [id...]')
-    .description('show brokers, all if none is named, with their directories')
+    .command('describe')
+    .argument('[id...]', 'broker IDs')
+    .description('show broker details and free disk space (default: all brokers)')
     .action((ids: string[]) => wiring.client(describe, (session) => brokerDescribe(session, ids)))
   wiring.example(describe, 'millrace broker describe 2')
   brokerDutyCommands(broker, wiring)
   const unregister = broker
     .command('unregister')
-    .argument('<id>', 'its number', parseWhole)
-    .description('forget a broker that has stopped and never comes back')
+    .argument('<id>', 'broker ID', parseWhole)
+    .description('remove a permanently stopped broker from the cluster metadata')
     .action((id: number) => wiring.client(unregister, (session) => brokerUnregister(session, id)))
   wiring.example(unregister, 'millrace broker unregister 4')
 }

@@ -8,7 +8,7 @@ import { renderTable } from '../table.ts'
 import type { Wiring } from '../wiring.ts'
 
 /** The state of a feature for which nothing is left to do. */
-export const FINALISED = 'finalised'
+export const FINALISED = 'finalized'
 const AUTOMATIC = 'features.auto.activation'
 
 interface FeaturesOptions {
@@ -28,8 +28,8 @@ async function clusterFeatures(
     if (!json)
       io.note(
         hold
-          ? 'new levels wait until they are finalised by --upgrade'
-          : 'new levels are finalised by themselves',
+          ? 'automatic finalization is off: finalize new feature levels with --upgrade'
+          : 'new feature levels will be finalized automatically',
       )
   }
   const { brokers } = await brokersOf(cluster)
@@ -40,7 +40,7 @@ async function clusterFeatures(
     features = await describeFeatures(cluster, brokers)
   }
   if (json) {
-    for (const feature of features) await io.out(`${JSON.stringify(feature)}\n`)
+    for (const feature of features) await io.out(`${JSON.stringify(jsonFeature(feature))}\n`)
     return EXIT_OK
   }
   const rows = features.map((one) => [one.feature, one.level, levelState(one)])
@@ -48,34 +48,39 @@ async function clusterFeatures(
   await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   const [automatic] = await describeConfigs(cluster, { kind: 'broker', name: '' }, [AUTOMATIC])
   if (hold === undefined && automatic?.value === 'false')
-    io.note('new levels are held until --upgrade; --no-hold ends that')
+    io.note(
+      'automatic finalization is off: finalize new feature levels with --upgrade, or turn it back on with --no-hold',
+    )
   return EXIT_OK
 }
 
-/** How a feature stands, and what there is to do: `finalised`, or why there is a higher level somewhere. */
+/** A feature as `--json` prints it. */
+export function jsonFeature({ feature, level, reach, brokers }: FeatureDescription): object {
+  return { feature, level, supportedLevel: reach, brokers }
+}
+
+/** How a feature stands, and what there is to do: `finalized`, or why there is a higher level somewhere. */
 export function levelState({ level, reach, brokers }: FeatureDescription): string {
   const highest = Math.max(...brokers.map(({ max }) => max))
   if (highest <= level) return FINALISED
   if (reach === highest)
-    return `every broker has level ${highest}: one may still go back to the release before, until it is finalised`
+    return `all brokers support level ${highest}; you can roll back to the previous release until it is finalized`
   const behind = brokers.filter(({ max }) => max < highest).map(({ broker }) => broker)
   const who = behind.length === 1 ? `broker ${behind[0]} runs` : `brokers ${behind.join(' and ')} run`
-  return `${who} an older release, without level ${highest}`
+  return `${who} an older release that does not support level ${highest}`
 }
 
 /** The `cluster features` command. */
 export function clusterFeaturesCommand(cluster: Command, wiring: Wiring): void {
   const features = cluster
     .command('features')
-    .description(
-      'show which levels of formats and protocols are in force, and finalise those of a new release',
-    )
+    .description('show feature levels, or finalize them after a rolling upgrade')
     .option(
       '--upgrade',
-      'finalise all that every broker has, for good: none goes back to a release without it',
+      'finalize the highest levels that all brokers support; you cannot downgrade afterwards',
     )
-    .option('--hold', 'finalise nothing without being asked, so that one may go back')
-    .option('--no-hold', 'finalise levels a day after all brokers have them, as usual')
+    .option('--hold', 'turn off automatic finalization, so that you can still roll back')
+    .option('--no-hold', 'finalize levels automatically one day after all brokers support them (the default)')
     .action((options: FeaturesOptions) =>
       wiring.client(features, (session) => clusterFeatures(session, options)),
     )

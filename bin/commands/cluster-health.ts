@@ -11,7 +11,7 @@ import { parseCount } from '../parse.ts'
 import { openCluster, type SessionOptions } from '../session.ts'
 import { parseDuration } from '../time.ts'
 import type { Wiring } from '../wiring.ts'
-import { levelState } from './cluster-features.ts'
+import { jsonFeature, levelState } from './cluster-features.ts'
 
 const AGAIN_MS = 250
 
@@ -26,7 +26,7 @@ interface HealthOptions extends SessionOptions {
 async function clusterHealthCheck(io: Io, json: boolean, options: HealthOptions): Promise<number> {
   const waitMs = options.wait === undefined ? 0 : parseDuration(options.wait)
   if (waitMs === null)
-    throw new CliError(`--wait takes a duration such as 30s: not '${options.wait}'`, EXIT_USAGE)
+    throw new CliError(`invalid --wait '${options.wait}': expected a duration such as 30s`, EXIT_USAGE)
   const { environment } = io
   const brokersMin = options.brokers ?? 1
   const endMs = environment.monotonicMs() + waitMs
@@ -83,7 +83,7 @@ function presentCount({ brokers, fenced, unreachable }: ClusterHealth): number {
 
 async function tell(io: Io, json: boolean, health: ClusterHealth, brokersMin: number): Promise<number> {
   const healthy = isHealthy(health, brokersMin)
-  if (json) await io.out(`${JSON.stringify({ healthy, ...health })}\n`)
+  if (json) await io.out(`${JSON.stringify({ healthy, ...jsonHealth(health) })}\n`)
   else {
     const { brokers, topics, partitions } = health
     const colour = healthy ? 32 : 31
@@ -95,23 +95,42 @@ async function tell(io: Io, json: boolean, health: ClusterHealth, brokersMin: nu
   return healthy ? EXIT_OK : EXIT_FAILED
 }
 
+function jsonHealth(health: ClusterHealth): object {
+  const { cutOff, sameAddress, disks, duties, moving, openFeatures, ...rest } = health
+  return {
+    ...rest,
+    isolated: cutOff,
+    duplicateAddresses: sameAddress,
+    disks: disks.map(({ brokerId, path, fault }) => ({ brokerId, path, state: fault })),
+    brokerStates: duties.map(({ brokerId, duty }) => ({ brokerId, state: duty })),
+    reassigning: moving,
+    pendingFeatures: openFeatures.map(jsonFeature),
+  }
+}
+
 function findings(health: ClusterHealth, brokersMin: number): string[] {
   const { hasController, unreachable, cutOff, disks, leaderless, offline, underReplicated } = health
   const present = presentCount(health)
   return [
-    ...(present < brokersMin
-      ? [`brokers that are there: ${present}, and there should be ${brokersMin}`]
-      : []),
-    ...(hasController ? [] : ['there is no controller']),
-    ...unreachable.map((brokerId) => `broker ${brokerId} does not answer`),
+    ...(present < brokersMin ? [`expected at least ${brokersMin} live brokers, found ${present}`] : []),
+    ...(hasController ? [] : ['the cluster has no active controller']),
+    ...unreachable.map((brokerId) => `broker ${brokerId} is not responding`),
     ...missingBrokers(health),
-    ...cutOff.map((brokerId) => `broker ${brokerId} knows of other brokers than most do: it may be cut off`),
+    ...cutOff.map(
+      (brokerId) =>
+        `broker ${brokerId} reports a different broker list than the majority: it may be isolated by a network partition`,
+    ),
     ...disks.map(({ brokerId, path, fault }) => `broker ${brokerId} ${DISK_FAULTS[fault](path)}`),
-    ...named('without a leader', leaderless),
-    ...named('damaged or on a lost disk, see the log of the broker', offline),
-    ...named('with fewer replicas in sync than replicas', underReplicated),
+    ...named('partitions without a leader', leaderless),
+    ...named(
+      'partitions with an offline replica (corrupt log or failed disk; check the broker log)',
+      offline,
+    ),
+    ...named('under-replicated partitions', underReplicated),
     ...underWay(health),
-    ...health.openFeatures.map((one) => `${one.feature} is at ${one.level}: ${levelState(one)}`),
+    ...health.openFeatures.map(
+      (one) => `feature ${one.feature} is at level ${one.level}: ${levelState(one)}`,
+    ),
   ]
 }
 
@@ -119,14 +138,14 @@ function findings(health: ClusterHealth, brokersMin: number): string[] {
 function underWay({ duties, moving }: ClusterHealth): string[] {
   return [
     ...duties.map(({ brokerId, duty }) => `broker ${brokerId} ${DUTIES[duty]}`),
-    ...named('being moved', moving),
+    ...named('partitions being reassigned', moving),
   ]
 }
 
 const DUTIES: Readonly<Record<BrokerDuty, string>> = {
-  maintenance: 'is in maintenance: it leads nothing',
-  draining: 'is drained: it gives all that it has to others',
-  leaving: 'is to leave: when it has nothing left, stop it',
+  maintenance: 'is in maintenance mode: other brokers take over as leaders',
+  draining: 'is draining: its replicas move to other brokers',
+  leaving: 'is being decommissioned: stop it once it has no replicas left',
 }
 
 /** A line for each broker that the others do not hear, or that cannot be where it says. */
@@ -136,20 +155,23 @@ function missingBrokers({ fenced, sameAddress }: ClusterHealth): string[] {
     const successor = others.find((id) => !fenced.includes(id))
     const forget = `then 'millrace broker unregister ${brokerId}'`
     return successor === undefined
-      ? `broker ${brokerId} is fenced: the others do not hear it. Start it again; if it never comes back: 'millrace partition move --from ${brokerId}', ${forget}`
-      : `broker ${brokerId} is gone, and broker ${successor} is at its address: 'millrace partition move --from ${brokerId} --to ${successor}', ${forget}`
+      ? `broker ${brokerId} is fenced (no heartbeats): restart it. If it is permanently lost, run 'millrace partition move --from ${brokerId}', ${forget}`
+      : `broker ${brokerId} is down, and broker ${successor} now uses its address: run 'millrace partition move --from ${brokerId} --to ${successor}', ${forget}`
   })
   const doubtful = sameAddress
     .map((ids) => ids.filter((id) => !fenced.includes(id)))
     .filter((ids) => ids.length > 1)
-    .map((ids) => `brokers ${ids.join(' and ')} have the same address: only one of them can be there`)
+    .map(
+      (ids) =>
+        `brokers ${ids.join(' and ')} advertise the same address, so clients can reach only one of them`,
+    )
   return [...lines, ...doubtful]
 }
 
 const DISK_FAULTS: Readonly<Record<BadDisk['fault'], (path: string) => string>> = {
   full: (path) =>
-    `has no room left in ${path}: it refuses writes until some is free. Give it more, delete topics or lower their retention: 'millrace cluster logdirs' says which are large`,
-  failed: (path) => `cannot use ${path}: look at its disk and at its log`,
+    `is out of disk space in ${path} and rejects writes: add space, delete topics or lower their retention ('millrace cluster logdirs' shows the largest topics)`,
+  failed: (path) => `cannot use its data directory ${path}: check the disk and the broker log`,
 }
 
 function named(what: string, partitions: readonly TopicPartition[]): string[] {
@@ -160,15 +182,24 @@ function named(what: string, partitions: readonly TopicPartition[]): string[] {
 export function clusterHealthCommand(cluster: Command, wiring: Wiring): void {
   const health = cluster
     .command('health')
-    .description(
-      'tell whether all brokers answer and can write, and all partitions have a leader and all their replicas; exit code 1 if not',
+    .description('check brokers, disks and replication; exit with code 1 if unhealthy')
+    .option(
+      '--wait <duration>',
+      'wait up to this long for the cluster to start and become healthy, such as 30s',
     )
-    .option('--wait <duration>', 'wait for it so long (30s), also for a broker that is still to start')
-    .option('--brokers <count>', 'how many brokers there should be at least', parseCount)
+    .option('--brokers <count>', 'minimum number of live brokers', parseCount)
     .action(() =>
       wiring.local(health, (io, json) =>
         clusterHealthCheck(io, json, health.optsWithGlobals<HealthOptions>()),
       ),
     )
+  wiring.details(
+    health,
+    'A cluster is healthy if it has a controller, every broker responds and can write to its ' +
+      'disk, and every partition has a leader and all replicas in sync. Reassignments, maintenance ' +
+      'and pending feature levels are listed but are not failures.',
+    'In scripts, use --wait before you restart the next broker. Use --brokers during startup, ' +
+      'because the cluster only knows about brokers that have already joined.',
+  )
   wiring.example(health, 'millrace cluster health', 'millrace cluster health --brokers 3 --wait 30s')
 }

@@ -44,7 +44,7 @@ async function clusterLogDirs(session: Session, options: LogDirsOptions): Promis
   if (missing === undefined) return EXIT_OK
   const near = await nearNames(cluster, { kind: 'topic', name: missing })
   throw new CliError(
-    `no broker has logs of topic ${missing}${near === null ? '' : `: ${near}`}`,
+    `no log directory contains topic ${missing}${near === null ? '' : `: ${near}`}`,
     EXIT_NOT_FOUND,
   )
 }
@@ -111,11 +111,11 @@ function tableOf({ io }: Session, lines: readonly Line[], by: LogDirsLevel, dire
 export function clusterLogDirsCommand(cluster: Command, wiring: Wiring): void {
   const logdirs = cluster
     .command('logdirs')
-    .description('show how large logs are, the largest first, and how much room is left')
-    .option('--broker <id>', 'of this broker only', parseWhole)
-    .option('-t, --topic <name>', 'of this topic only; repeatable', collectNames)
+    .description('show disk usage by topic, and free disk space')
+    .option('--broker <id>', 'only this broker', parseWhole)
+    .option('-t, --topic <name>', 'only this topic; repeatable', collectNames)
     .addOption(
-      new Option('--by <what>', 'what has a line of its own').choices(LEVELS).default('topic' as const),
+      new Option('--by <level>', 'group sizes by this level').choices(LEVELS).default('topic' as const),
     )
     .action((options: LogDirsOptions) =>
       wiring.client(logdirs, (session) => clusterLogDirs(session, options)),

@@ -25,7 +25,8 @@ async function clusterRebalance(session: Session, options: RebalanceOptions): Pr
   const isDone = options.yes === true
   const waitMs = waitMsOf(options.wait)
   if (options.cancel === true) {
-    if (isDone || waitMs !== null) throw new CliError('--cancel goes alone', EXIT_USAGE)
+    if (isDone || waitMs !== null)
+      throw new CliError('--cancel cannot be used with --yes or --wait', EXIT_USAGE)
     const topics = (await listTopics(session.cluster)).map(({ name }) => name)
     const exitCode = await cancelMoves(session, null)
     await unthrottle(session.cluster, topics)
@@ -33,10 +34,10 @@ async function clusterRebalance(session: Session, options: RebalanceOptions): Pr
   }
   const { brokers, partitions } = await balanceOf(session)
   const plan = planBalance(brokers, partitions)
-  if (plan.length === 0 && !session.json) session.io.note('all brokers have as much as others')
+  if (plan.length === 0 && !session.json) session.io.note('the cluster is already balanced')
   const exitCode = await carryOutPlan(session, plan, isDone, options.throttle)
   if (exitCode !== EXIT_OK || !isDone) {
-    if (!isDone && plan.length > 0 && !session.json) session.io.note('nothing was moved: --yes does it')
+    if (!isDone && plan.length > 0 && !session.json) session.io.note('dry run: pass --yes to apply this plan')
     return exitCode
   }
   return waitMs === null ? EXIT_OK : untilBalanced(session, plan, waitMs, options.throttle)
@@ -53,7 +54,7 @@ export async function carryOutPlan(
   const copying = plan.filter(({ before, replicas }) => replicas.some((id) => !before.includes(id)))
   if (plan.length > 0 && !session.json)
     session.io.note(
-      `partitions with other replicas: ${copying.length}, of which ${formatBytes(copiedBytes)} are copied; with another preferred leader only: ${plan.length - copying.length}`,
+      `partitions to reassign: ${copying.length} (${formatBytes(copiedBytes)} to copy); preferred leader changes only: ${plan.length - copying.length}`,
     )
   if (isDone && bytesPerSecond !== undefined && copying.length > 0)
     await throttle(session.cluster, copying, bytesPerSecond)
@@ -92,17 +93,22 @@ export async function untilBalanced(
 export function clusterRebalanceCommand(cluster: Command, wiring: Wiring): void {
   const rebalance = cluster
     .command('rebalance')
-    .description('even out bytes, replicas and leaders over the brokers; without --yes: show how')
-    .option('--yes', 'do it')
+    .description('balance data, replicas and leaders across brokers (dry run without --yes)')
+    .option('--yes', 'apply the plan')
     .option(
       '--throttle <rate>',
-      'copy at most so much a second (20MB); --wait takes that back at the end',
+      'limit replication to this many bytes per second, such as 20MB; --wait removes the limit when done',
       parseByteRate,
     )
-    .option('--wait <duration>', 'wait until it is done, so long (1h)')
-    .option('--cancel', 'take back all that is being moved, and throttles')
+    .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 1h')
+    .option('--cancel', 'cancel all reassignments in the cluster and remove replication throttles')
     .action((options: RebalanceOptions) =>
       wiring.client(rebalance, (session) => clusterRebalance(session, options)),
     )
+  wiring.details(
+    rebalance,
+    'The plan never reduces the number of racks that a partition spans. It skips brokers that are ' +
+      'fenced, draining or in maintenance mode.',
+  )
   wiring.example(rebalance, 'millrace cluster rebalance', 'millrace cluster rebalance --yes --wait 1h')
 }

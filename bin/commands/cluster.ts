@@ -55,11 +55,11 @@ function featuresText(features: readonly FeatureDescription[]): string {
 
 /** The `cluster` group of commands. */
 export function clusterCommands(program: Command, wiring: Wiring): void {
-  const cluster = program.command('cluster').description('show the cluster')
+  const cluster = program.command('cluster').description('inspect, rebalance and upgrade the cluster')
   const describe = cluster
     .command('describe')
     .alias('info')
-    .description('show the brokers, and how many partitions lack a leader or replicas')
+    .description('show the cluster ID, brokers, feature levels and partition counts')
     .action(() => wiring.client(describe, clusterDescribe))
   wiring.example(describe, 'millrace cluster describe')
   clusterFeaturesCommand(cluster, wiring)

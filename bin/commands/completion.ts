@@ -7,8 +7,8 @@ import type { Wiring } from '../wiring.ts'
 export function completionCommand(program: Command, wiring: Wiring): void {
   const command = program
     .command('completion')
-    .description('print a script that lets a shell complete commands and options')
-    .addArgument(new Argument('<shell>', 'which shell').choices(SHELLS))
+    .description('print a shell completion script')
+    .addArgument(new Argument('<shell>', 'shell to generate the script for').choices(SHELLS))
     .action((shell: Shell) =>
       wiring.local(command, async (io, json) => {
         const script = completionScript(program, shell)

@@ -33,17 +33,17 @@ async function configGet(
   if (json) {
     for (const { name, value, origin, readOnly, sensitive } of shown)
       await io.out(
-        `${JSON.stringify({ ...spoken(resource), config: name, value, origin, readOnly, sensitive })}\n`,
+        `${JSON.stringify({ ...spoken(resource), config: name, value, source: origin, readOnly, sensitive })}\n`,
       )
   } else if (shown.length === 0) {
-    if (unknown === undefined) io.note('all defaults (--all shows them)')
+    if (unknown === undefined) io.note('no config overrides (use --all to show defaults)')
   } else {
     const rows = shown.map(({ name, value, origin, sensitive }) => [
       name,
       sensitive ? '(hidden)' : (value ?? '-'),
       origin,
     ])
-    const heading = [{ title: 'CONFIG', name: true }, { title: 'VALUE' }, { title: 'FROM' }]
+    const heading = [{ title: 'CONFIG', name: true }, { title: 'VALUE' }, { title: 'SOURCE' }]
     await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   }
   if (unknown === undefined) return EXIT_OK
@@ -52,7 +52,7 @@ async function configGet(
 
 function noSuchEntry(resource: ConfigResource, entry: string): CliError {
   return new CliError(
-    `there is no configuration entry ${entry} of a ${resource.kind} (config get ${resource.kind} ${nameOf(resource)} --all shows all)`,
+    `unknown ${resource.kind} config ${entry}: run 'millrace config get ${resource.kind} ${nameOf(resource)} --all' to list valid names`,
     EXIT_NOT_FOUND,
   )
 }
@@ -119,44 +119,39 @@ function resourceOf(kind: ConfigKind, name: string): ConfigResource {
   if (kind !== 'broker') return { kind, name }
   if (name === ALL_BROKERS) return { kind, name: '' }
   if (/^\d{1,10}$/.test(name)) return { kind, name }
-  throw new CliError(
-    `a broker is named by its id, or all of them by '${ALL_BROKERS}': not '${name}'`,
-    EXIT_USAGE,
-  )
+  throw new CliError(`invalid broker '${name}': expected a broker ID or '${ALL_BROKERS}'`, EXIT_USAGE)
 }
 
 function parseKind(text: string): ConfigKind {
   const kind = KINDS.find((known) => known === text)
-  if (kind === undefined) throw new InvalidArgumentError(`it must be ${KINDS.join(', ')}.`)
+  if (kind === undefined) throw new InvalidArgumentError(`expected one of ${KINDS.join(', ')}.`)
   return kind
 }
 
-const KIND_HELP = 'topic, broker or group'
-const NAME_HELP = `its name; of a broker its id, or '${ALL_BROKERS}'`
+const KIND_HELP = 'resource type: topic, broker or group'
+const NAME_HELP = `topic or group name, broker ID, or '${ALL_BROKERS}' for the cluster-wide broker defaults`
 
 /** The `config` group of commands. */
 export function configCommands(program: Command, wiring: Wiring): void {
-  const config = program
-    .command('config')
-    .description('show and change configurations of topics, brokers and groups')
+  const config = program.command('config').description('manage topic, broker and group configs')
   const get = config
     .command('get')
-    .description('show entries: those that are set on it, or those named')
-    .argument('<kind>', KIND_HELP, parseKind)
+    .description('show the config overrides of a topic, broker or group')
+    .argument('<type>', KIND_HELP, parseKind)
     .argument('<name>', NAME_HELP)
-    .argument('[entry...]', 'names of entries')
-    .option('-a, --all', 'also what is default or set elsewhere')
+    .argument('[config...]', 'show these configs, even if they are not overridden')
+    .option('-a, --all', 'include default and inherited values')
     .action((kind: ConfigKind, name: string, entries: string[], options: { all?: boolean }) =>
       wiring.client(get, (session) => configGet(session, resourceOf(kind, name), entries, options)),
     )
   wiring.example(get, 'millrace config get topic orders', 'millrace config get broker 1 --all')
   const set = config
     .command('set')
-    .description('set entries, all or none')
-    .argument('<kind>', KIND_HELP, parseKind)
+    .description('set configs atomically, without a restart')
+    .argument('<type>', KIND_HELP, parseKind)
     .argument('<name>', NAME_HELP)
-    .argument('<entry=value...>', 'what to set')
-    .option('--dry-run', 'let the broker check it, and change nothing')
+    .argument('<config=value...>', 'configs to set')
+    .option('--dry-run', 'validate the change without applying it')
     .action((kind: ConfigKind, name: string, pairs: string[], options: { dryRun?: boolean }) =>
       wiring.client(set, (session) => {
         const changes = new Map(checkedPairs(pairs))
@@ -166,11 +161,11 @@ export function configCommands(program: Command, wiring: Wiring): void {
   wiring.example(set, 'millrace config set topic orders retention.ms=86400000 max.message.bytes=2000000')
   const unset = config
     .command('unset')
-    .description('take entries back, so that what holds without them holds again')
-    .argument('<kind>', KIND_HELP, parseKind)
+    .description('remove config overrides, restoring the defaults')
+    .argument('<type>', KIND_HELP, parseKind)
     .argument('<name>', NAME_HELP)
-    .argument('<entry...>', 'names of entries')
-    .option('--dry-run', 'let the broker check it, and change nothing')
+    .argument('<config...>', 'configs to reset')
+    .option('--dry-run', 'validate the change without applying it')
     .action((kind: ConfigKind, name: string, entries: string[], options: { dryRun?: boolean }) =>
       wiring.client(unset, (session) => {
         const changes = new Map(entries.map((entry) => [entry, null] as const))
@@ -185,6 +180,6 @@ function checkedPairs(pairs: readonly string[]): readonly (readonly [string, str
     return parsePairs(pairs)
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error
-    throw new CliError('entries are given as NAME=VALUE', EXIT_USAGE)
+    throw new CliError('invalid config argument: expected NAME=VALUE', EXIT_USAGE)
   }
 }

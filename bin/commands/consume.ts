@@ -8,6 +8,7 @@ import { partitionKey, type StartPosition, type TopicPartition } from '../../src
 import type { ConsumedRecord } from '../../src/client/record.ts'
 import { findTopic } from '../../src/client/topic-admin.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../exit-code.ts'
+import { CONSUME_HELP } from '../help-text.ts'
 import { namedTopics, REGEX_HELP } from '../named.ts'
 import { collectPairs, collectWholes, parseCount } from '../parse.ts'
 import { Progress } from '../progress.ts'
@@ -53,7 +54,7 @@ async function consume(session: Session, words: readonly string[], options: Cons
   const { start, until } = rangeOf(options, nowMs)
   if (options.group !== undefined && options.partition !== undefined)
     throw new CliError(
-      '--partition cannot be given with --group: the group shares out the partitions',
+      '--partition cannot be used with --group, because the group assigns partitions',
       EXIT_USAGE,
     )
   const filter = recordFilter(options)
@@ -79,13 +80,15 @@ function rangeOf(
 ): { start: StartPosition; until: StartPosition | null } {
   const range = splitRange(from)
   const ends = [range !== null, until !== undefined, exitAtEnd === true].filter(Boolean).length
-  if (ends > 1)
-    throw new CliError('say the end in one way: --until, --exit-at-end or a range in --from', EXIT_USAGE)
+  if (ends > 1) throw new CliError('use only one of --until, --exit-at-end or a range in --from', EXIT_USAGE)
   const [first, last] = range ?? [from, until]
   const start = parseStart(first, nowMs)
   const end = last === undefined ? null : parseStart(last, nowMs, range === null ? '--until' : '--from')
   if (start.kind === 'offset' && end?.kind === 'offset' && end.offset <= start.offset)
-    throw new CliError(`there is nothing from ${start.offset} to before ${end.offset}`, EXIT_USAGE)
+    throw new CliError(
+      `the offset range is empty: the end ${end.offset} (exclusive) must be greater than the start ${start.offset}`,
+      EXIT_USAGE,
+    )
   return { start, until: end }
 }
 
@@ -242,14 +245,12 @@ async function checkReached(
   const endOf = ({ topic, partition }: TopicPartition): number => ends.get(partitionKey(topic, partition))!
   const longest = partitions.reduce((one, other) => (endOf(other) > endOf(one) ? other : one))
   if (endOf(longest) < offset) {
-    const which = `${longest.topic} [${longest.partition}]${partitions.length > 1 ? ', the longest,' : ''}`
-    throw new CliError(`there is no offset ${offset} yet: ${which} ends at ${endOf(longest)}`)
+    const which = `${longest.topic} [${longest.partition}]${partitions.length > 1 ? ', the longest partition,' : ''}`
+    throw new CliError(`offset ${offset} is out of range: ${which} ends at offset ${endOf(longest)}`)
   }
   const count = partitions.filter((entry) => endOf(entry) < offset).length
   if (count > 0)
-    io.note(
-      `nothing of ${count} partition${count === 1 ? ' that ends' : 's that end'} before offset ${offset}`,
-    )
+    io.note(`skipping ${count} partition${count === 1 ? ' that ends' : 's that end'} before offset ${offset}`)
 }
 
 function groupSource(
@@ -267,8 +268,8 @@ function groupSource(
     onAssigned: (partitions) =>
       io.note(
         partitions.length === 0
-          ? `group ${groupId}: no partition for this member`
-          : `group ${groupId}: reading ${partitions.map(({ topic, partition }) => `${topic} [${partition}]`).join(', ')}`,
+          ? `group ${groupId}: no partitions assigned to this consumer`
+          : `group ${groupId}: assigned ${partitions.map(({ topic, partition }) => `${topic} [${partition}]`).join(', ')}`,
       ),
   })
 }
@@ -286,40 +287,41 @@ function parseFormat(text: string): string {
 /** The `consume` command. */
 export function consumeCommand(program: Command, wiring: Wiring): void {
   const command = program
-    .command('consume <topic...>')
-    .description('print the records of topics')
+    .command('consume')
+    .argument('<topic...>', 'topics to read')
+    .description('read records from topics and print them')
     .option(
       '-o, --from <position>',
-      'beginning, end, an offset, -5 (so many before the end), a duration back from now (1h), a time (2026-01-31T12:00:00Z) or @MILLISECONDS; or a range of them: 10-20, :end, @2h:1h',
+      'position to start at, or a range such as 10-20 or @2h:1h (see below)',
       'beginning',
     )
-    .option('-g, --group <name>', 'read as a member of a group: go on where it left off, and commit')
+    .option('-g, --group <name>', 'join this consumer group, resume from its offsets and commit progress')
     .option(
       '-p, --partition <number>',
-      'read this partition only, or these with commas; repeatable',
+      'read only these partitions (comma-separated); repeatable',
       collectWholes,
     )
     .option('-r, --regex', REGEX_HELP)
-    .option('-n, --count <number>', 'stop after so many records', parseCount)
-    .option('--key <text>', 'only records whose key holds this text, or matches /this expression/')
-    .option('--value <text>', 'only records whose value holds this text, or matches /this expression/')
+    .option('-n, --count <number>', 'stop after this many records', parseCount)
+    .option('--key <text>', 'print only records whose key contains this text or matches /regex/')
+    .option('--value <text>', 'print only records whose value contains this text or matches /regex/')
     .option(
       '--header <name=text>',
-      'only records with a header that holds this text, or matches /this expression/; repeatable',
+      'print only records whose header contains this text or matches /regex/; repeatable',
       collectPairs,
     )
-    .option('-e, --exit-at-end', 'stop at what is the end at the start, instead of waiting for more')
-    .option('--until <position>', 'stop before this position, as --from takes it')
-    .option('-f, --format <text>', 'how a record is printed (see below)', parseFormat, '%v\\n')
-    .option('--base64', 'with --json: keys, values and header values always in base64')
-    .option('--read-uncommitted', 'also what transactions wrote that were given up or are still open')
-    .addHelpText(
-      'after',
-      '\nIn --format: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T timestamp in ms, %d the same as a\ntime, %i how many so far, %K and %S the bytes of key and value (-1: null), %% a percent sign; %k{hex} %v{base64};\n\\n \\r \\t \\0 \\\\ \\xHH.',
+    .option(
+      '-e, --exit-at-end',
+      'exit at the current end of each partition instead of waiting for new records',
     )
+    .option('--until <position>', 'stop before this position, or at the current end if that comes first')
+    .option('-f, --format <text>', 'output format for each record (see below)', parseFormat, '%v\\n')
+    .option('--base64', 'with --json, always encode keys, values and header values as base64')
+    .option('--read-uncommitted', 'include records from open and aborted transactions')
     .action((topics: string[], options: ConsumeOptions) =>
       wiring.client(command, (session) => consume(session, topics, options)),
     )
+  wiring.details(command, ...CONSUME_HELP)
   wiring.example(
     command,
     'millrace consume orders --from 1h --format "%p:%o %k=%v\\n"',

@@ -20,7 +20,7 @@ import type { Wiring } from '../wiring.ts'
 /** The options of `doctor`: as `start` would be told. */
 type DoctorOptions = Omit<SettingsOptions, 'advertise'>
 
-const WORDS: Readonly<Record<Verdict, string>> = { ok: 'ok', advice: 'advice', bites: 'BITES' }
+const WORDS: Readonly<Record<Verdict, string>> = { ok: 'ok', advice: 'warn', bites: 'FAIL' }
 const COLOURS: Readonly<Record<Verdict, number>> = { ok: 32, advice: 33, bites: 31 }
 
 /** `doctor`: what of this machine would bite a broker. Exit code 1 when something would. */
@@ -38,7 +38,7 @@ async function doctor(
     ({ place, what }): Diagnosis => ({
       check: place,
       verdict: 'advice',
-      what: `${what}: start leaves it out`,
+      what: `${what}: the broker ignores this setting`,
     }),
   )
   const found: Diagnosis[] = [...ignored, checkNode(), ...checkAddons(), checkOpenFiles(), checkMemory()]
@@ -49,17 +49,20 @@ async function doctor(
   found.push(...checkSecurity({ options: brokerOptions, values, file, nowMs: io.environment.wallMs() }))
   found.push(...(await checkDataDirectory(dataDirectory, fileSystem, io.environment)))
   const bites = found.filter(({ verdict }) => verdict === 'bites').length
-  if (json) for (const diagnosis of found) await io.out(`${JSON.stringify(diagnosis)}\n`)
+  if (json) for (const diagnosis of found) await io.out(`${JSON.stringify(jsonOf(diagnosis))}\n`)
   else await io.out(found.map((diagnosis) => lineOf(io, diagnosis)).join(''))
-  if (!json)
-    io.note(bites === 0 ? 'nothing would bite' : `${bites} ${bites === 1 ? 'thing' : 'things'} would bite`)
+  if (!json) io.note(bites === 0 ? 'no checks failed' : `${bites} ${bites === 1 ? 'check' : 'checks'} failed`)
   return bites === 0 ? EXIT_OK : EXIT_FAILED
+}
+
+function jsonOf({ check, verdict, what }: Diagnosis): object {
+  return { check, status: WORDS[verdict].toLowerCase(), message: what }
 }
 
 const CHECK_COLUMNS = 20
 
 function lineOf(io: Io, { check, verdict, what }: Diagnosis): string {
-  const word = WORDS[verdict].padEnd(6)
+  const word = WORDS[verdict].padEnd(4)
   const shown = io.colourOut ? `\x1b[${COLOURS[verdict]}m${word}\x1b[39m` : word
   return `${shown}  ${check.padEnd(CHECK_COLUMNS)}  ${what}\n`
 }
@@ -68,17 +71,28 @@ function lineOf(io: Io, { check, verdict, what }: Diagnosis): string {
 export function doctorCommand(program: Command, wiring: Wiring): void {
   const command = program
     .command('doctor')
-    .description('look at this machine as a broker would: ports, limits, disk, clock, data directory')
-    .option('--data <directory>', 'the data directory that start would be given', parseDirectory)
-    .option('--listen <host:port>', 'the address that start would be given', parseListen)
-    .option('--http <host:port>', 'the address for HTTP that start would be given', parseHttp)
-    .option('--config <file>', 'settings as in Kafka’s server.properties')
-    .option('--set <name=value>', 'one setting, over the file and the other options; repeatable', collectPair)
+    .description('check whether this machine is ready to run a broker')
+    .option('--data <directory>', 'data directory to check', parseDirectory)
+    .option('--listen <host:port>', 'Kafka listener address to check', parseListen)
+    .option('--http <host:port>', 'HTTP listener address to check', parseHttp)
+    .option('--config <file>', "broker config file in Kafka's server.properties format")
+    .option(
+      '--set <name=value>',
+      'set a broker config, overriding the file and other options; repeatable',
+      collectPair,
+    )
     .action((options: DoctorOptions) =>
       wiring.local(command, async (io, json) => {
         const { nodeFileSystem } = await import('../../src/storage/files/node-file-system.ts')
         return doctor(io, json, options, nodeFileSystem)
       }),
     )
+  wiring.details(
+    command,
+    'Pass the options that you would pass to start. The checks cover the Node.js version, native ' +
+      'addons, the open file limit, memory, ports, security settings, the data directory, disk ' +
+      'space, fsync latency and the clock. Each check reports ok, warn or FAIL. The exit code is 1 ' +
+      'if any check fails.',
+  )
   wiring.example(command, 'millrace doctor --data /var/lib/millrace --listen 0.0.0.0:9092')
 }

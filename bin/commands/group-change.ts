@@ -39,14 +39,14 @@ async function groupDeleteOffsets(
   )
   if (found.length === 0)
     throw new CliError(
-      `group ${groupId} has committed nothing of ${options.topic.join(', ')}`,
+      `group ${groupId} has no committed offsets for ${options.topic.join(', ')}`,
       EXIT_NOT_FOUND,
     )
   await deleteOffsets(cluster, groupId, found)
   for (const { topic, partition, offset } of found)
     if (json)
       await io.out(`${JSON.stringify({ group: groupId, topic, partition, before: offset, deleted: true })}\n`)
-    else io.note(`deleted the offset ${offset} of group ${groupId} in ${topic} [${partition}]`)
+    else io.note(`deleted committed offset ${offset} of group ${groupId} for ${topic} [${partition}]`)
   return EXIT_OK
 }
 
@@ -54,20 +54,22 @@ async function groupDeleteOffsets(
 export function groupChangeCommands(group: Command, wiring: Wiring): void {
   groupResetCommand(group, wiring)
   const remove = group
-    .command('delete <name...>')
-    .description('delete groups without members, and their offsets')
+    .command('delete')
+    .argument('<name...>', 'group IDs')
+    .description('delete empty consumer groups and their committed offsets')
     .action((names: string[]) => wiring.client(remove, (session) => groupDelete(session, names)))
   wiring.example(remove, 'millrace group delete billing')
   const forget = group
-    .command('delete-offsets <group>')
+    .command('delete-offsets')
+    .argument('<group>', 'group ID')
     .alias('offset-delete')
-    .description('delete what a group has committed of topics that it does not read')
+    .description("delete a group's committed offsets for topics it no longer consumes")
     .requiredOption(
       '-t, --topic <name>',
-      'of this topic, or of NAME:PARTITION,PARTITION; repeatable',
+      'topic, or NAME:PARTITION,PARTITION for specific partitions; repeatable',
       collectNames,
     )
-    .option('-p, --partition <number>', 'of this partition of the topic only', parseWhole)
+    .option('-p, --partition <number>', 'only this partition; requires exactly one --topic', parseWhole)
     .action((name: string, options: DeleteOffsetsOptions) =>
       wiring.client(forget, (session) => groupDeleteOffsets(session, name, options)),
     )

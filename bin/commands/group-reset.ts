@@ -7,6 +7,7 @@ import { type OffsetQuestion, resolveOffsets } from '../../src/client/offsets.ts
 import { partitionKey, type TopicPartition } from '../../src/client/position.ts'
 import { findTopic } from '../../src/client/topic-admin.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../exit-code.ts'
+import { POSITION_HELP } from '../help-text.ts'
 import { isSelected, parseSelections, type TopicSelection } from '../names.ts'
 import { type OffsetLine, parseOffsetLines } from '../offset-lines.ts'
 import { collectNames, parseInteger, parseWhole } from '../parse.ts'
@@ -36,10 +37,7 @@ interface Reset extends TopicPartition {
 async function groupResetOffsets(session: Session, groupId: string, options: ResetOptions): Promise<number> {
   const { to, shiftBy, toGroup, toFile } = options
   if ([to, shiftBy, toGroup, toFile].filter((value) => value !== undefined).length !== 1)
-    throw new CliError(
-      'say where to, in one way: --to POSITION, --shift-by N, --to-group NAME or --to-file PATH',
-      EXIT_USAGE,
-    )
+    throw new CliError('specify exactly one of --to, --shift-by, --to-group or --to-file', EXIT_USAGE)
   const selections = parseSelections(options.topic, options.partition)
   const executed = options.execute === true
   await refuseActive(session, groupId, selections !== null || toGroup !== undefined || toFile !== undefined)
@@ -80,7 +78,7 @@ async function tell(
     ...['PARTITION', 'COMMITTED', 'NEW', 'END', 'LAG'].map((title) => ({ title, numeric: true })),
   ]
   await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
-  io.note(executed ? `reset the offsets of group ${groupId}` : 'nothing was changed: --execute does it')
+  io.note(executed ? `reset the offsets of group ${groupId}` : 'dry run: pass --execute to reset the offsets')
 }
 
 /** A group with members commits by itself; one that is not there can only be given offsets of what is named. */
@@ -89,7 +87,7 @@ async function refuseActive({ cluster }: Session, groupId: string, mayBeNew: boo
     const { members } = await describeGroup(cluster, groupId)
     if (members.length > 0)
       throw new CliError(
-        `group ${groupId} has ${members.length} member${members.length === 1 ? '' : 's'}: stop its consumers first`,
+        `cannot reset offsets while group ${groupId} has ${members.length} active member${members.length === 1 ? '' : 's'}: stop its consumers first`,
       )
   } catch (error) {
     if (!isKafkaError(error, 'GROUP_ID_NOT_FOUND') || !mayBeNew) throw error
@@ -135,7 +133,7 @@ async function wantedOffsets(
     const all = toFile === undefined ? await fetchCommitted(session.cluster, toGroup!) : readOffsets(toFile)
     const found = all.filter(({ topic, partition }) => isSelected(selections, topic, partition))
     if (found.length > 0) return found
-    const ofWhat = selections === null ? '' : ' of what --topic names'
+    const ofWhat = selections === null ? '' : ' for the topics given with --topic'
     throw new CliError(`${toFile ?? `group ${toGroup}`} has no offsets${ofWhat}`, EXIT_NOT_FOUND)
   }
   const partitions = await selectedPartitions(session, groupId, selections, committed)
@@ -162,7 +160,10 @@ async function selectedPartitions(
 ): Promise<TopicPartition[]> {
   const topics = new Set((selections ?? committed).map(({ topic }) => topic))
   if (topics.size === 0)
-    throw new CliError(`group ${groupId} has no offsets: name topics with --topic`, EXIT_NOT_FOUND)
+    throw new CliError(
+      `group ${groupId} has no committed offsets: specify topics with --topic`,
+      EXIT_NOT_FOUND,
+    )
   const selected: TopicPartition[] = []
   for (const topic of [...topics].sort()) {
     const { partitions } = await findTopic(cluster, topic)
@@ -181,33 +182,41 @@ function readOffsets(path: string): OffsetLine[] {
   } catch (error) {
     if (error instanceof CliError) throw error
     const { code, message } = error as NodeJS.ErrnoException
-    throw new CliError(code === 'ENOENT' ? `there is no file ${path}` : `cannot read ${path}: ${message}`)
+    throw new CliError(code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`)
   }
 }
 
 /** The `group reset-offsets` command. */
 export function groupResetCommand(group: Command, wiring: Wiring): void {
   const reset = group
-    .command('reset-offsets <group>')
+    .command('reset-offsets')
+    .argument('<group>', 'group ID')
     .alias('seek')
-    .description('set where a group goes on; without --execute only show what would be')
+    .description("reset a group's committed offsets (dry run without --execute)")
+    .option('--to <position>', 'reset to this position (see below)')
     .option(
-      '--to <position>',
-      'beginning, end, an offset, -5 (so many before the end), a duration back from now (1h), a time (2026-01-31T12:00:00Z) or @MILLISECONDS',
+      '--shift-by <number>',
+      'move the committed offsets by this amount; negative values move back',
+      parseInteger,
     )
-    .option('--shift-by <number>', 'so many offsets on from what is committed, or back (-100)', parseInteger)
-    .option('--to-group <name>', 'to what another group has committed')
-    .option('--to-file <path>', 'to what a file says, one TOPIC PARTITION OFFSET a line')
+    .option('--to-group <name>', 'copy the committed offsets of another group')
+    .option('--to-file <path>', 'read offsets from a file with one TOPIC PARTITION OFFSET per line')
     .option(
       '-t, --topic <name>',
-      'of this topic, or of NAME:PARTITION,PARTITION (default: of all that the group has committed); repeatable',
+      'topic, or NAME:PARTITION,PARTITION; repeatable (default: all topics with committed offsets)',
       collectNames,
     )
-    .option('-p, --partition <number>', 'this partition of the topic only', parseWhole)
-    .option('--execute', 'do it')
+    .option('-p, --partition <number>', 'only this partition; requires exactly one --topic', parseWhole)
+    .option('--execute', 'apply the new offsets')
     .action((name: string, options: ResetOptions) =>
       wiring.client(reset, (session) => groupResetOffsets(session, name, options)),
     )
+  wiring.details(
+    reset,
+    'Stop the consumers of the group first. Offsets outside the log are clamped to its start or ' +
+      'end. A group that does not exist is created if you pass --topic, --to-group or --to-file.',
+    ...POSITION_HELP,
+  )
   wiring.example(
     reset,
     'millrace group reset-offsets billing --to 2h',

@@ -60,7 +60,7 @@ const STATES = [
 
 function checkState(asked: string): void {
   if (!STATES.some((state) => state.toLowerCase() === asked.toLowerCase()))
-    throw new CliError(`no group has a state '${asked}': there are ${STATES.join(', ')}`, EXIT_USAGE)
+    throw new CliError(`unknown group state '${asked}': expected one of ${STATES.join(', ')}`, EXIT_USAGE)
 }
 
 /** `group describe`: state, members and how far groups are, named or all. Goes on past one that is not there. */
@@ -71,11 +71,10 @@ async function groupDescribe(
 ): Promise<number> {
   const { io, json, cluster } = session
   const views = [options.summary, options.byTopic, options.commits].filter((view) => view === true).length
-  if (views > 1)
-    throw new CliError('--summary, --by-topic and --commits cannot be given together', EXIT_USAGE)
+  if (views > 1) throw new CliError('use only one of --summary, --by-topic or --commits', EXIT_USAGE)
   const names = await namedGroups(session, words, options)
   if (options.commits === true && names.length !== 1)
-    throw new CliError('--commits is of one group: its lines do not name it', EXIT_USAGE)
+    throw new CliError('--commits requires exactly one group', EXIT_USAGE)
   const groups: GroupDescription[] = []
   const exitCode = await forEachName(session, names, async (name) => {
     const group = await describeGroup(cluster, name)
@@ -200,23 +199,28 @@ function groupText(session: Session, group: GroupDescription): string {
 
 /** The `group` group of commands. */
 export function groupCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('group').description('list, describe, reset and delete consumer groups')
+  const group = program.command('group').description('manage consumer groups and their offsets')
   const list = group
     .command('list')
     .alias('ls')
-    .description('list groups')
-    .option('-s, --state <state>', 'only those in this state (Stable, Empty, ...); repeatable', collectNames)
+    .description('list consumer groups')
+    .option(
+      '-s, --state <state>',
+      'only groups in this state, such as Stable or Empty; repeatable',
+      collectNames,
+    )
     .action((options: { state?: readonly string[] }) =>
       wiring.client(list, (session) => groupList(session, options)),
     )
   wiring.example(list, 'millrace group list', 'millrace group list --state Empty')
   const describe = group
-    .command('describe [name...]')
-    .description('show the state and members of groups, and how far they are (of all groups unless named)')
+    .command('describe')
+    .argument('[name...]', 'group IDs')
+    .description('show the state, members, offsets and lag of groups (default: all groups)')
     .option('-r, --regex', REGEX_HELP)
-    .option('-s, --summary', 'one line a group: state, members, lag')
-    .option('-t, --by-topic', 'one line a topic: the lag of all its partitions')
-    .option('-c, --commits', 'of one group only what it has committed, as reset-offsets --to-file reads it')
+    .option('-s, --summary', 'print one line per group with its state, member count and total lag')
+    .option('-t, --by-topic', 'print one line per group and topic with its total lag')
+    .option('-c, --commits', "print one group's committed offsets in the format of reset-offsets --to-file")
     .action((words: string[], options: GroupDescribeOptions) =>
       wiring.client(describe, (session) => groupDescribe(session, words, options)),
     )

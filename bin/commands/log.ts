@@ -53,8 +53,8 @@ interface RepairOptions {
   /** Also goes on without the records that are damaged. */
   readonly acceptLoss?: boolean
   /** Also makes the copies here the only ones: those of other brokers are gone for good. */
-  readonly onlyCopy?: boolean
-  /** With `onlyCopy`: these brokers are gone, and logs that can go on without them are left as they are. */
+  readonly removeOtherReplicas?: boolean
+  /** With `removeOtherReplicas`: these brokers are gone, and logs that can go on without them are left as they are. */
   readonly lost?: readonly number[] | undefined
 }
 
@@ -71,7 +71,7 @@ export async function logRepair(
       const count = await acceptLosses(io, json, fileSystem, path, options.yes === true)
       if (count > 0 && options.yes !== true) return EXIT_FAILED
     }
-    if (options.onlyCopy === true) {
+    if (options.removeOtherReplicas === true) {
       const count = await goOnWithoutOthers(io, json, fileSystem, path, options)
       if (count > 0 && options.yes !== true) return EXIT_FAILED
     }
@@ -82,13 +82,16 @@ export async function logRepair(
       if (options.yes === true) await applyRemedy(fileSystem, remedy)
       const { action, path: file } = remedy
       const done = options.yes === true
-      if (json) await io.out(`${JSON.stringify({ action, file, kept: keptAt(remedy), done })}\n`)
-      else await io.out(`${done ? 'done' : 'would'}: ${remedyText(remedy)}\n`)
+      if (json)
+        await io.out(
+          `${JSON.stringify({ action: ACTION_NAMES[action], file, savedTo: keptAt(remedy), done })}\n`,
+        )
+      else await io.out(`${done ? 'done:' : 'would'} ${remedyText(remedy)}\n`)
     }
     const damaged = before.findings.filter(({ kind }) => kind === 'damaged').length
     if (damaged > 0) {
       io.note(
-        `${damaged} ${damaged === 1 ? 'place is' : 'places are'} damaged and left as ${damaged === 1 ? 'it is' : 'they are'}: bring back a copy of these files, or go on without what is lost (--accept-loss)`,
+        `cannot repair ${damaged} damaged ${damaged === 1 ? 'location' : 'locations'} without losing data: restore the files from a backup, or discard the damaged records with --accept-loss`,
       )
       if (await haveOtherCopies(fileSystem, path)) io.note(REFILLED)
     }
@@ -97,15 +100,23 @@ export async function logRepair(
       return damaged > 0 ? EXIT_FAILED : EXIT_OK
     }
     if (options.yes !== true) {
-      io.note('nothing was changed: --yes does it')
+      io.note('dry run: pass --yes to apply these repairs')
       return EXIT_FAILED
     }
     return exitCodeOf(await check(io, fileSystem, path, false))
   })
 }
 
+/** The names of repair actions in JSON output. */
+const ACTION_NAMES: Readonly<Record<Remedy['action'], string>> = {
+  cut: 'truncate',
+  'set-aside': 'quarantine',
+  'rebuild-indexes': 'rebuild-indexes',
+  remove: 'remove',
+}
+
 const REFILLED =
-  'other brokers have copies: where those are whole, remove the directory of the damaged partition here instead, and it is filled again when this broker starts'
+  "other brokers have replicas of this data: if one is intact, delete the damaged partition's directory here instead, and this broker will replicate it again on startup"
 
 /** Says which records are not there any more, and with `isDone` has the logs go on without them. Resolves to how many offsets that are. */
 async function acceptLosses(
@@ -123,18 +134,18 @@ async function acceptLosses(
     for (const { from, to } of loss.lost) {
       count += to - from
       const { topic, partition } = loss
-      const fields = { action: 'give-up', topic, partition, firstOffset: from, lastOffset: to - 1 }
+      const fields = { action: 'accept-loss', topic, partition, firstOffset: from, lastOffset: to - 1 }
       if (json) await io.out(`${JSON.stringify({ ...fields, done: isDone })}\n`)
       else {
         const which = to - from === 1 ? `record ${from}` : `records ${from} to ${to - 1}`
-        await io.out(`${isDone ? 'given up' : 'would give up'}: ${which} of ${topic} [${partition}]\n`)
+        await io.out(`${isDone ? 'discarded' : 'would discard'}: ${which} of ${topic} [${partition}]\n`)
       }
     }
   }
-  if (count === 0) io.note('no record is missing: there is no loss to accept')
+  if (count === 0) io.note('no records are missing, so --accept-loss has no effect')
   else if (!isDone)
     io.note(
-      `${count} ${count === 1 ? 'offset' : 'offsets'} would stay without a record for good. Look for a copy first, in a backup or at another broker. Nothing was changed: --yes does it`,
+      `dry run: ${count} ${count === 1 ? 'offset' : 'offsets'} would be left permanently empty. Look for the records in a backup or on another broker first, then pass --yes to discard them`,
     )
   if (hasOthers && !isDone) io.note(REFILLED)
   return count
@@ -151,7 +162,9 @@ async function goOnWithoutOthers(
   const isDone = options.yes === true
   const logs = await lossesOf(fileSystem, path)
   if (logs.some(({ lost }) => lost.length > 0))
-    throw new CliError('records are missing here: --accept-loss says which, and goes on without them')
+    throw new CliError(
+      "records are missing from this broker's logs: run 'millrace log repair --accept-loss' first to list and discard them",
+    )
   // A copy that nobody has begun to fill is one of many on a new disk: it counts only where it is named.
   const isNamed = logs.length === 1 && logs[0]!.directory !== path.replace(/\/+$/, '')
   const isBlank = ({ group }: Copy): boolean => group.marks.last().voters.length === 0
@@ -179,21 +192,33 @@ async function goOnWithoutOthers(
   for (const { topic, partition, group, endOffset } of copies) {
     const without = nodesOf(group)
     for (const node of without) gone.add(node)
-    const fields = { action: 'go-on-alone', topic, partition, endOffset, without, done: isDone }
+    const fields = {
+      action: 'remove-other-replicas',
+      topic,
+      partition,
+      endOffset,
+      removedBrokers: without,
+      done: isDone,
+    }
     if (json) await io.out(`${JSON.stringify(fields)}\n`)
     else {
-      const others = without.length === 0 ? 'empty' : `without broker ${without.join(' and ')}`
+      const others =
+        without.length === 0
+          ? 'as an empty log'
+          : `removing the ${without.length === 1 ? 'replica on broker' : 'replicas on brokers'} ${without.join(' and ')}`
       const what = `${topic} [${partition}] up to offset ${endOffset}, ${others}`
-      await io.out(`${isDone ? 'goes on alone' : 'would go on alone'}: ${what}\n`)
+      await io.out(`${isDone ? 'recovered' : 'would recover'} from this replica: ${what}\n`)
     }
   }
   if (copies.length === 0)
     io.note(
-      shared.length === 0 ? 'no other broker has a vote on what is here' : 'nothing here has to go on alone',
+      shared.length === 0
+        ? 'nothing to recover: these partitions have no voting replicas on other brokers'
+        : 'nothing to recover: no partition needs to be recovered from this broker',
     )
   else
     io.note(
-      `What only ${gone.size === 0 ? 'the lost copy' : `broker ${[...gone].join(' and ')}`} had is lost, and no broker may ever run with that data again.${isDone ? '' : ' Nothing was changed: --yes does it, and is right only for what cluster health names as without a leader'}`,
+      `records stored only on ${gone.size === 0 ? 'the lost replica' : `broker ${[...gone].join(' and ')}`} ${isDone ? 'are' : 'would be'} lost, and you must never start a broker with that old data again${isDone ? '' : ". This was a dry run: pass --yes to proceed, but only for partitions that 'millrace cluster health' reports without a leader"}`,
     )
   return copies.length
 }
@@ -208,7 +233,7 @@ function leaderless(io: Io, shared: readonly Copy[], lost: readonly number[] | u
   const others = [...new Set(shared.flatMap(({ group }) => nodesOf(group)))].sort((a, b) => a - b)
   if (lost === undefined && others.length > 2)
     throw new CliError(
-      `brokers ${others.join(', ')} have votes on what is here: 'millrace unsafe-recover --lost' says which of them are gone for good`,
+      `brokers ${others.join(', ')} also have replicas of these partitions: specify which of them are permanently lost with 'millrace unsafe-recover --lost-brokers'`,
       EXIT_USAGE,
     )
   return shared.filter(({ topic, partition, endOffset, group }) => {
@@ -216,7 +241,7 @@ function leaderless(io: Io, shared: readonly Copy[], lost: readonly number[] | u
     // Every broker follows the metadata, and without them nothing goes on.
     if (isVoter(group) || topic === METADATA_TOPIC) return true
     io.note(
-      `${topic} [${partition}] was being filled here, up to offset ${endOffset}: it goes on alone only where it is named`,
+      `skipped ${topic} [${partition}]: this replica was still catching up (at offset ${endOffset}); name the partition explicitly to recover from it`,
     )
     return false
   })
@@ -258,9 +283,9 @@ async function tellReport(io: Io, json: boolean, report: CheckReport): Promise<v
   if (json) {
     for (const { kind, path, position, what, remedies } of findings)
       await io.out(
-        `${JSON.stringify({ kind, file: path, position, what, remedies: remedies.map(({ action }) => action) })}\n`,
+        `${JSON.stringify({ kind, file: path, position, message: what, repairs: remedies.map(({ action }) => ACTION_NAMES[action]) })}\n`,
       )
-    await io.out(`${JSON.stringify({ ...counts, whole: exitCodeOf(report) === EXIT_OK })}\n`)
+    await io.out(`${JSON.stringify({ ...counts, ok: exitCodeOf(report) === EXIT_OK })}\n`)
     return
   }
   for (const finding of findings) await io.out(`${findingLine(io, finding)}\n`)
@@ -272,7 +297,7 @@ async function tellReport(io: Io, json: boolean, report: CheckReport): Promise<v
 
 function findingLine(io: Io, { kind, path, position, what }: Finding): string {
   const word = io.colourOut ? `\x1b[${COLOURS[kind]}m${kind}\x1b[0m` : kind
-  const place = position === null ? path : `${path} at ${position}`
+  const place = position === null ? path : `${path} at byte ${position}`
   return `${word}: ${place}: ${what}`
 }
 
@@ -282,19 +307,19 @@ function verdict({ findings }: CheckReport): string {
     .map((kind) => [count(kind), kind] as const)
     .filter(([number]) => number > 0)
     .map(([number, kind]) => `${number} ${kind}`)
-  return parts.length === 0 ? 'whole' : parts.join(', ')
+  return parts.length === 0 ? 'no problems found' : parts.join(', ')
 }
 
 function remedyText(remedy: Remedy): string {
   switch (remedy.action) {
     case 'cut':
-      return `cut ${remedy.path} at ${remedy.position}: ${remedy.byteLength} bytes of a write that did not finish go to ${keptAt(remedy)}`
+      return `truncate ${remedy.path} at byte ${remedy.position}, saving ${remedy.byteLength} bytes of an incomplete write to ${keptAt(remedy)}`
     case 'set-aside':
       return `rename ${remedy.path} to ${keptAt(remedy)}`
     case 'rebuild-indexes':
-      return `make the indexes of ${remedy.path} anew`
+      return `rebuild the indexes of ${remedy.path}`
     case 'remove':
-      return `remove ${remedy.path}, which is made anew from the log`
+      return `remove ${remedy.path}, which the broker rebuilds from the log`
   }
 }
 
@@ -329,31 +354,32 @@ function storageFault(error: unknown): unknown {
       return new CliError(error.message, EXIT_USAGE)
     case 'locked':
       return new CliError(
-        `the data directory is used: ${error.message}; stop that process first (millrace log dump reads beside a broker)`,
+        `the data directory is locked: ${error.message}; stop that process first ('millrace log dump' works while a broker is running)`,
       )
     default:
       return new CliError(error.message)
   }
 }
 
-const PATH_HELP = 'a data directory, the directory of a partition, or a .log file'
+const CHECK_FINDINGS_HELP = `  damaged   stored data is corrupt or missing; restore it from a replica or backup
+  torn      a crash left an incomplete write; no acknowledged record is lost
+  stale     an index or other derived file must be rebuilt from the log
+  note      information only`
+const PATH_HELP = 'data directory, partition directory or .log file'
 
 /** The `log` group of commands. */
 export function logCommands(program: Command, wiring: Wiring): void {
-  const log = program.command('log').description('look into the files of a data directory, without a broker')
+  const log = program.command('log').description('inspect, check and repair log files on disk')
   const fileSystem = async (): Promise<FileSystem> =>
     (await import('../../src/storage/files/node-file-system.ts')).nodeFileSystem
   const dump = log
     .command('dump')
-    .description('print what is in files: batches, records, index entries, snapshots, the journal')
-    .argument('<path...>', 'files, or directories of partitions')
-    .option('--records', 'also the records of each batch')
-    .option(
-      '--decode',
-      'also the records, and of internal topics (groups, transactions, metadata) what they mean',
-    )
-    .option('--from-offset <offset>', 'from the batch that holds this offset on', parseOffset)
-    .option('--batches <count>', 'at most so many batches of each file', parseCount)
+    .description('print the contents of segment, index, snapshot and journal files')
+    .argument('<path...>', 'files or partition directories')
+    .option('--records', 'also print the records in each batch')
+    .option('--decode', 'like --records, but decode internal topics (offsets, transactions, metadata)')
+    .option('--from-offset <offset>', 'start at the batch that contains this offset', parseOffset)
+    .option('--batches <count>', 'maximum number of batches per file', parseCount)
     .action((paths: string[], options: DumpOptions) =>
       wiring.local(dump, async (io, json) => {
         try {
@@ -363,6 +389,11 @@ export function logCommands(program: Command, wiring: Wiring): void {
         }
       }),
     )
+  wiring.details(
+    dump,
+    'This command only reads, so you can use it while the broker runs, and on Kafka data ' +
+      'directories. A batch with a wrong CRC is marked INVALID, and the exit code is 1.',
+  )
   wiring.example(
     dump,
     'millrace log dump millrace-data/orders-0 --records --from-offset 1000 --batches 10',
@@ -371,23 +402,39 @@ export function logCommands(program: Command, wiring: Wiring): void {
   )
   const checkCommand = log
     .command('check')
-    .description('check every batch, index, snapshot and the journal; changes nothing')
+    .description('check segments, indexes, snapshots and the journal for corruption (read-only)')
     .argument('<path>', PATH_HELP)
-    .option('--quick', 'frames, CRCs and offsets, and not what is in the records')
+    .option('--quick', 'check batch framing, CRCs and offsets without decoding records')
     .action((path: string, options: CheckCommandOptions) =>
       wiring.local(checkCommand, async (io, json) => logCheck(io, json, await fileSystem(), path, options)),
     )
+  wiring.details(
+    checkCommand,
+    'Stop the broker first. The exit code is 1 if there is any finding other than a note:',
+    CHECK_FINDINGS_HELP,
+  )
   wiring.example(checkCommand, 'millrace log check millrace-data')
   const repair = log
     .command('repair')
-    .description('cut torn ends, make indexes anew: says what, and does it only with --yes')
+    .description('truncate incomplete writes and rebuild indexes (dry run without --yes)')
     .argument('<path>', PATH_HELP)
-    .option('--accept-loss', 'go on without the records that are damaged or missing; says which')
-    .option('--only-copy', 'go on without the copies of other brokers, which are gone for good')
-    .option('--yes', 'do it')
+    .option('--accept-loss', 'permanently discard damaged or missing records')
+    .option(
+      '--remove-other-replicas',
+      'make this the only replica, when the other replicas are permanently lost (see unsafe-recover)',
+    )
+    .option('--yes', 'apply the repairs')
     .action((path: string, options: RepairOptions) =>
       wiring.local(repair, async (io, json) => logRepair(io, json, await fileSystem(), path, options)),
     )
+  wiring.details(
+    repair,
+    'Stop the broker first. Truncated bytes are saved in a .torn file next to the segment. The ' +
+      'exit code is 1 while any problem remains.',
+    'Use --accept-loss only as a last resort: the discarded offsets stay empty forever. If ' +
+      "another broker has an intact replica, delete the partition's directory here instead, and the " +
+      'broker replicates it again.',
+  )
   wiring.example(
     repair,
     'millrace log repair millrace-data',

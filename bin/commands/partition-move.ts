@@ -37,9 +37,13 @@ async function partitionMove(
   const { to, from, cancel, wait } = options
   const waitMs = waitMsOf(wait)
   const isChange = to !== undefined || from !== undefined
-  if (cancel === true && isChange) throw new CliError('--cancel goes without --to and --from', EXIT_USAGE)
+  if (cancel === true && isChange)
+    throw new CliError('--cancel cannot be used with --to or --from', EXIT_USAGE)
   if (words.length === 0 && to !== undefined && from === undefined)
-    throw new CliError('say which partitions: TOPIC or TOPIC:PARTITION, such as orders:0', EXIT_USAGE)
+    throw new CliError(
+      'specify the partitions to move as TOPIC or TOPIC:PARTITION, such as orders:0',
+      EXIT_USAGE,
+    )
   const named =
     words.length === 0 ? null : (await Promise.all(words.map((word) => partitionsOf(session, word)))).flat()
   const places = named?.map(({ topic, index }) => ({ topic, partition: index })) ?? null
@@ -59,7 +63,7 @@ async function changeReplicas(
   const plans = planned.filter(({ before, replicas }) => before.join() !== replicas.join())
   const exitCode = await carryOut(session, plans, options.dryRun === true)
   if (plans.length === 0 && !session.json)
-    session.io.note('all replicas are, or are on their way, where they should be')
+    session.io.note('nothing to move: the replicas are already assigned as requested')
   return exitCode
 }
 
@@ -113,7 +117,7 @@ async function plansFrom(
     const added = placed.find((id) => !others.includes(id))
     if (added === undefined)
       throw new CliError(
-        `no broker is left to take the replica of ${one.topic} [${one.index}] from broker ${from}: start one more, or let the partition have fewer replicas (--to ${others.join(',') || 'ID'} without --from)`,
+        `no broker can take the replica of ${one.topic} [${one.index}] from broker ${from}: add a broker, or lower the replication factor (--to ${others.join(',') || 'ID'} without --from)`,
       )
     return planOf(
       one,
@@ -141,7 +145,7 @@ async function showMoves(
     return EXIT_OK
   }
   if (moves.length === 0) {
-    io.note('no partition is being moved')
+    io.note('no reassignments in progress')
     return EXIT_OK
   }
   const rows = moves.map(({ topic, partition, replicas, adding, removing }, at) => {
@@ -149,7 +153,7 @@ async function showMoves(
     const lists = [stay, removing, adding].map((ids) => ids.join(',') || '-')
     return [topic, partition, ...lists, adding.length === 0 ? '-' : `${Math.floor(parts[at]! * 100)}%`]
   })
-  const titles = ['STAYS ON', 'LEAVES', 'GOES TO'].map((title) => ({ title }))
+  const titles = ['KEEPING', 'REMOVING', 'ADDING'].map((title) => ({ title }))
   const heading = [...PARTITION_HEADING, ...titles, { title: 'COPIED', numeric: true }]
   await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   return EXIT_OK
@@ -158,28 +162,36 @@ async function showMoves(
 /** The `partition move` command. */
 export function partitionMoveCommand(partition: Command, wiring: Wiring): void {
   const move = partition
-    .command('move [topic:partition...]')
-    .description('put replicas on other brokers; without --to or --from: show what is being moved')
-    .option(
-      '--to <id,...>',
-      'the brokers that are to have the replicas, the preferred leader first',
-      collectWholes,
-    )
+    .command('move')
+    .argument('[topic:partition...]', 'partitions such as orders:0, or whole topics')
+    .description('reassign replicas to other brokers, or show reassignments in progress')
+    .option('--to <id,...>', 'IDs of the target brokers; the first is the preferred leader', collectWholes)
     .option(
       '--from <id>',
-      'take the replicas of this broker alone; of all partitions if none is named',
+      'move replicas off this broker; applies to all partitions if none are given',
       parseWhole,
     )
-    .option('-d, --dry-run', 'only show what would be moved')
-    .option('--wait <duration>', 'wait until it is done, so long (10m)')
-    .option('--cancel', 'take back what is being moved')
+    .option('-d, --dry-run', 'show the plan without applying it')
+    .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 10m')
+    .option('--cancel', 'cancel reassignments in progress')
     .action((words: string[], options: MoveOptions) =>
       wiring.client(move, (session) => partitionMove(session, words, options)),
     )
+  wiring.details(
+    move,
+    'Partitions stay available while they move. Old replicas are removed only after the new ones ' +
+      'have caught up. The command returns when the reassignment has started, unless you pass ' +
+      '--wait.',
+    'To change the replication factor, list more or fewer brokers in --to. For a whole topic, the ' +
+      'preferred leader rotates through those brokers. To undo a move, pass the BEFORE column to ' +
+      '--to.',
+  )
   wiring.example(
     move,
     'millrace partition move orders:0 --to 1,2,4',
     'millrace partition move orders --to 1,2,3 --wait 10m',
+    'millrace partition move --from 3',
     'millrace partition move --from 3 --to 4',
+    'millrace partition move --cancel',
   )
 }

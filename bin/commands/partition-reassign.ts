@@ -32,9 +32,9 @@ async function partitionReassign(
 ): Promise<number> {
   const { file, generate, execute, verify, cancel } = options
   if ([generate, execute, verify, cancel].filter((is) => is === true).length !== 1)
-    throw new CliError('say one of --generate, --execute, --verify and --cancel', EXIT_USAGE)
+    throw new CliError('specify exactly one of --generate, --execute, --verify or --cancel', EXIT_USAGE)
   if (generate === true) return generatePlan(session, topics, options)
-  if (file === undefined) throw new CliError('--file names the plan', EXIT_USAGE)
+  if (file === undefined) throw new CliError('specify the reassignment plan with --file', EXIT_USAGE)
   const plan = await readReassignment(file)
   if (cancel === true) {
     const exitCode = await cancelMoves(session, plan)
@@ -58,7 +58,7 @@ async function presentOf(
   return plan.map(({ topic, partition }) => {
     const replicas = present.get(partitionKey(topic, partition))
     if (replicas !== undefined) return { topic, partition, replicas }
-    throw new CliError(`there is no partition ${topic} [${partition}]`, EXIT_NOT_FOUND)
+    throw new CliError(`partition ${topic} [${partition}] does not exist`, EXIT_NOT_FOUND)
   })
 }
 
@@ -82,7 +82,10 @@ async function executePlan(
   if (exitCodes.length > 0 && options.throttle !== undefined) await unthrottle(cluster, topicsOf(plan))
   if (exitCodes.length > 0) return exitCodes[0]!
   if (waitMs === null) {
-    if (!json) io.note('under way; what was printed is how it was. --verify tells when it is done')
+    if (!json)
+      io.note(
+        'reassignment started: save the previous assignment (printed on stdout) to roll back, and check progress with --verify',
+      )
     return EXIT_OK
   }
   const exitCode = await untilMoved(session, plan, waitMs, plan)
@@ -102,13 +105,13 @@ async function verifyPlan(session: Session, plan: readonly ListedReplicas[]): Pr
   if (json) {
     for (const [at, one] of plan.entries()) {
       const { topic, partition } = one
-      const state = among(moving, [one]).length > 0 ? 'moving' : isElsewhere(one, at) ? 'elsewhere' : 'done'
+      const state = among(moving, [one]).length > 0 ? 'moving' : isElsewhere(one, at) ? 'mismatch' : 'done'
       await io.out(`${JSON.stringify({ topic, partition, state })}\n`)
     }
   } else {
-    if (moving.length > 0) io.note(`being moved: ${namesOf(moving)}`)
-    if (elsewhere.length > 0) io.note(`to have other replicas than in the plan: ${namesOf(elsewhere)}`)
-    if (moving.length + elsewhere.length === 0) io.note('all replicas are where the plan has them')
+    if (moving.length > 0) io.note(`reassignment in progress: ${namesOf(moving)}`)
+    if (elsewhere.length > 0) io.note(`the replica assignment differs from the plan: ${namesOf(elsewhere)}`)
+    if (moving.length + elsewhere.length === 0) io.note('reassignment complete: all replicas match the plan')
   }
   return moving.length + elsewhere.length === 0 ? EXIT_OK : EXIT_FAILED
 }
@@ -121,10 +124,10 @@ async function generatePlan(
 ): Promise<number> {
   const topics = file === undefined ? names : [...names, ...(await readTopics(file))]
   if (topics.length === 0 || ids === undefined)
-    throw new CliError('--generate takes topics, named or in --file, and --brokers', EXIT_USAGE)
+    throw new CliError('--generate requires --brokers, and topics as arguments or in --file', EXIT_USAGE)
   const { brokers } = await brokersOf(session.cluster)
   const unknown = ids.find((id) => !brokers.some(({ brokerId }) => brokerId === id))
-  if (unknown !== undefined) throw new CliError(`there is no broker ${unknown}`, EXIT_NOT_FOUND)
+  if (unknown !== undefined) throw new CliError(`broker ${unknown} does not exist`, EXIT_NOT_FOUND)
   const placement = new ReplicaPlacement(
     brokers.map(({ brokerId: id, rack }) => ({ id, rack, isFenced: !ids.includes(id) })),
     0,
@@ -138,7 +141,7 @@ async function generatePlan(
     const staying = one.replicas.filter((id) => ids.includes(id))
     if (one.replicas.length > ids.length)
       throw new CliError(
-        `${one.topic} [${one.partition}] has ${one.replicas.length} replicas, and --brokers names ${ids.length}`,
+        `${one.topic} [${one.partition}] has ${one.replicas.length} replicas, but --brokers lists only ${ids.length}`,
         EXIT_USAGE,
       )
     return { ...one, replicas: placement.place(staying, one.replicas.length) }
@@ -150,19 +153,30 @@ async function generatePlan(
 /** The `partition reassign` command. */
 export function partitionReassignCommand(partition: Command, wiring: Wiring): void {
   const command = partition
-    .command('reassign [topic...]')
-    .description('move replicas by a file of kafka-reassign-partitions.sh')
-    .option('--file <path>', 'the plan; for --generate the topics')
-    .option('--execute', 'carry out the plan, and print how it was before')
-    .option('--verify', 'tell whether it is done, and take throttles back if so; exit code 1 if not')
-    .option('--cancel', 'take back what of it is under way')
-    .option('--generate', 'print a plan that puts topics on --brokers')
-    .option('--brokers <id,...>', 'the brokers of --generate', collectWholes)
-    .option('--throttle <rate>', 'copy at most so much a second (20MB), until --verify', parseByteRate)
-    .option('--wait <duration>', 'wait until it is done, so long (1h)')
+    .command('reassign')
+    .argument('[topic...]', 'topics for --generate')
+    .description('reassign replicas with a kafka-reassign-partitions.sh plan file')
+    .option('--file <path>', 'JSON file with the plan, or with the topics for --generate')
+    .option('--execute', 'start the reassignment and print the previous assignment')
+    .option('--verify', 'check that the plan is complete and remove throttles; exit with code 1 if it is not')
+    .option('--cancel', "cancel the plan's unfinished reassignments")
+    .option('--generate', 'print a plan that places the topics on --brokers')
+    .option('--brokers <id,...>', 'IDs of the target brokers for --generate', collectWholes)
+    .option(
+      '--throttle <rate>',
+      'limit replication to this many bytes per second, such as 20MB, until --verify or --wait finishes',
+      parseByteRate,
+    )
+    .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 1h')
     .action((topics: string[], options: ReassignOptions) =>
       wiring.client(command, (session) => partitionReassign(session, topics, options)),
     )
+  wiring.details(
+    command,
+    "A plan has Kafka's format:",
+    '  {"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,4]}]}',
+    'To roll back, execute the previous assignment that --execute printed.',
+  )
   wiring.example(
     command,
     'millrace partition reassign orders --generate --brokers 1,2,4 > plan.json',

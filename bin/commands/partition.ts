@@ -56,7 +56,7 @@ async function partitionTransfer(session: Session, word: string, to: number): Pr
     const replicas = wantedReplicas(found, moves)
     if (!replicas.includes(to))
       throw new CliError(
-        `broker ${to} has no replica of ${topic} [${partition}]: those are on ${replicas.join(', ')}`,
+        `broker ${to} has no replica of ${topic} [${partition}]: choose one of brokers ${replicas.join(', ')}`,
         EXIT_NOT_FOUND,
       )
     const prefer = async (wanted: readonly number[]): Promise<void> => {
@@ -73,8 +73,8 @@ async function partitionTransfer(session: Session, word: string, to: number): Pr
       await io.out(
         `${JSON.stringify({ topic, partition, leader: to, before: leaderId < 0 ? null : leaderId })}\n`,
       )
-    else if (leaderId === to) io.note(`broker ${to} leads ${topic} [${partition}] already`)
-    else io.note(`broker ${to} leads ${topic} [${partition}], as the preferred one from now on`)
+    else if (leaderId === to) io.note(`broker ${to} is already the leader of ${topic} [${partition}]`)
+    else io.note(`broker ${to} is now the leader and preferred leader of ${topic} [${partition}]`)
   }
   return EXIT_OK
 }
@@ -97,24 +97,32 @@ async function partitionElect(
   }
   const count = elections.filter(({ changed }) => changed).length
   if (!json && exitCode === EXIT_OK)
-    io.note(count === 0 ? 'all are led as they should be' : `elected another leader of ${count} partition(s)`)
+    io.note(
+      count === 0
+        ? 'no leader elections were needed'
+        : `elected a new leader for ${count} partition${count === 1 ? '' : 's'}`,
+    )
   return exitCode
 }
 
 /** The `partition` group of commands. */
 export function partitionCommands(program: Command, wiring: Wiring): void {
-  const partition = program
-    .command('partition')
-    .description('show and move partitions, and choose who leads them')
+  const partition = program.command('partition').description('reassign partitions and elect leaders')
   const describe = partition
-    .command('describe [topic:partition...]')
-    .description('show leaders and replicas, of whole topics too; of all if none is named')
+    .command('describe')
+    .argument('[topic:partition...]', 'partitions such as orders:0, or whole topics')
+    .description('show the leader and replicas of partitions or topics (default: all)')
     .action((words: string[]) => wiring.client(describe, (session) => partitionDescribe(session, words)))
   wiring.example(describe, 'millrace partition describe orders:0', 'millrace partition describe orders')
   const transfer = partition
-    .command('transfer <topic:partition>')
-    .description('let another broker lead, now and by preference; it must have a replica')
-    .requiredOption('--to <id>', 'the number of that broker', parseWhole)
+    .command('transfer')
+    .argument('<topic:partition>', 'a partition such as orders:0, or a whole topic')
+    .description('make another replica the leader and preferred leader of a partition')
+    .requiredOption(
+      '--to <id>',
+      'ID of the new leader, which must have a replica of the partition',
+      parseWhole,
+    )
     .action((word: string, { to }: { to: number }) =>
       wiring.client(transfer, (session) => partitionTransfer(session, word, to)),
     )
@@ -122,9 +130,13 @@ export function partitionCommands(program: Command, wiring: Wiring): void {
   partitionMoveCommand(partition, wiring)
   partitionReassignCommand(partition, wiring)
   const elect = partition
-    .command('elect [topic:partition...]')
-    .description('let the preferred replicas lead again, of all partitions if none is named')
-    .option('--unclean', 'where no replica in sync is left: let another one lead, and lose what it lacks')
+    .command('elect')
+    .argument('[topic:partition...]', 'partitions such as orders:0, or whole topics')
+    .description('run a preferred leader election (default: all partitions)')
+    .option(
+      '--unclean',
+      'elect an out-of-sync replica, which can lose records; Kafka only, Millrace brokers reject this',
+    )
     .action((words: string[], options: { unclean?: boolean }) =>
       wiring.client(elect, (session) => partitionElect(session, words, options)),
     )

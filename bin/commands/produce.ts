@@ -6,6 +6,7 @@ import type { OutgoingRecord, Receipt, RecordHeader } from '../../src/client/rec
 import { findTopic, requestTopic } from '../../src/client/topic-admin.ts'
 import { COMPRESSIONS, type Compression } from '../../src/protocol/record-batch.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../exit-code.ts'
+import { PRODUCE_HELP } from '../help-text.ts'
 import { recordOfLine } from '../json-record.ts'
 import { compileLineFormat } from '../line-format.ts'
 import { LINE_BYTES_MAX, linesOf } from '../lines.ts'
@@ -32,7 +33,7 @@ interface ProduceOptions {
   /** The format that says how a line is a record. */
   readonly format?: string
   /** Whether all of the input, or each file, is the value of one record. */
-  readonly whole?: boolean
+  readonly singleRecord?: boolean
   /** Records a second. */
   readonly rate?: number
   /** Lines come from these files instead of the input. */
@@ -56,7 +57,7 @@ async function produce(session: Session, topic: string, options: ProduceOptions)
   const recordOf = recordReader(options, headers)
   if (io.inputIsTyped && options.file === undefined) {
     opening.tellMissing()
-    io.note('type one record a line; Ctrl-D ends')
+    io.note('type one record per line; press Ctrl-D to finish')
   }
   let stop = (): void => {}
   const givenUp = new Promise<void>((resolve) => {
@@ -96,30 +97,24 @@ async function produce(session: Session, topic: string, options: ProduceOptions)
   return tally.failure === null ? EXIT_OK : report(io, json, tally.failure)
 }
 
-function checkOptions({ fromJson, key, keySeparator, format, whole }: ProduceOptions): void {
+function checkOptions({ fromJson, key, keySeparator, format, singleRecord }: ProduceOptions): void {
   if (key !== undefined && keySeparator !== undefined)
-    throw new CliError('--key and --key-separator cannot be given both', EXIT_USAGE)
+    throw new CliError('--key cannot be used with --key-separator', EXIT_USAGE)
   if (fromJson === true && (key !== undefined || keySeparator !== undefined))
-    throw new CliError(
-      'with --from-json the keys are in the lines: leave out --key and --key-separator',
-      EXIT_USAGE,
-    )
+    throw new CliError('--from-json cannot be used with --key or --key-separator', EXIT_USAGE)
   if (format !== undefined && (fromJson === true || keySeparator !== undefined))
+    throw new CliError('--format cannot be used with --from-json or --key-separator', EXIT_USAGE)
+  if (singleRecord === true && (fromJson === true || keySeparator !== undefined || format !== undefined))
     throw new CliError(
-      '--format says what is in a line: leave out --from-json and --key-separator',
-      EXIT_USAGE,
-    )
-  if (whole === true && (fromJson === true || keySeparator !== undefined || format !== undefined))
-    throw new CliError(
-      'with --whole there are no lines: leave out --from-json, --format and --key-separator',
+      '--single-record cannot be used with --from-json, --format or --key-separator',
       EXIT_USAGE,
     )
 }
 
 /** The lines of the input or of files, one after the other; or each whole. */
-async function* valuesOf({ io }: Session, { file, whole }: ProduceOptions): AsyncGenerator<Buffer> {
+async function* valuesOf({ io }: Session, { file, singleRecord }: ProduceOptions): AsyncGenerator<Buffer> {
   for (const input of file === undefined ? [io.input()] : file.map(fileChunks)) {
-    if (whole === true) yield await wholeOf(input)
+    if (singleRecord === true) yield await wholeOf(input)
     else yield* linesOf(input)
   }
 }
@@ -131,7 +126,7 @@ async function wholeOf(chunks: AsyncIterable<Buffer>): Promise<Buffer> {
     parts.push(chunk)
     byteCount += chunk.length
     if (byteCount > LINE_BYTES_MAX)
-      throw new CliError(`the input is longer than ${LINE_BYTES_MAX} bytes: too long for one record`)
+      throw new CliError(`the input exceeds the limit of ${LINE_BYTES_MAX} bytes for one record`)
   }
   return Buffer.concat(parts)
 }
@@ -170,7 +165,7 @@ class TopicOpening {
   tellMissing(): void {
     if (this.#missing === null) return
     const { near } = this.#missing
-    this.#session.io.note(`there is no topic ${this.#topic} yet${near === null ? '' : ` (${near})`}`)
+    this.#session.io.note(`topic ${this.#topic} does not exist yet${near === null ? '' : ` (${near})`}`)
   }
 
   /** Before the first record. Throws CliError where the broker creates no topic. */
@@ -189,13 +184,13 @@ class TopicOpening {
       if (json) io.note(JSON.stringify({ topic, partitions: partitions.length, created: true }))
       else
         io.note(
-          `topic ${topic} was not there, and was created: ${partitions.length} partition${partitions.length === 1 ? '' : 's'}${near === null ? '' : ` (${near})`}`,
+          `auto-created topic ${topic} with ${partitions.length} partition${partitions.length === 1 ? '' : 's'}${near === null ? '' : ` (${near})`}`,
         )
     } catch (error) {
       if (!isKafkaError(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
       const near = this.#missing?.near ?? null
       throw new CliError(
-        `there is no topic ${topic}, and the broker does not create topics on demand: ${near ?? `create it with 'millrace topic create ${topic}'`}`,
+        `topic ${topic} does not exist, and automatic topic creation is disabled: ${near ?? `create it with 'millrace topic create ${topic}'`}`,
         EXIT_NOT_FOUND,
       )
     }
@@ -203,8 +198,8 @@ class TopicOpening {
 
   /** The message when no record came. */
   get nothingWritten(): string {
-    const still = this.#missing === null ? '' : `: there is still no topic ${this.#topic}`
-    return `no record came, nothing was written${still}`
+    const still = this.#missing === null ? '' : `, and topic ${this.#topic} was not created`
+    return `the input was empty: no records were produced${still}`
   }
 }
 
@@ -239,7 +234,8 @@ function lineReader(
   if (keySeparator === undefined) return (line) => ({ key: null, value: line })
   return (line, number) => {
     const end = line.indexOf(keySeparator)
-    if (end < 0) throw new CliError(`line ${number} has no '${keySeparator}' to end its key`)
+    if (end < 0)
+      throw new CliError(`input line ${number} does not contain the key separator '${keySeparator}'`)
     return { key: line.subarray(0, end), value: line.subarray(end + Buffer.byteLength(keySeparator)) }
   }
 }
@@ -249,7 +245,7 @@ async function* fileChunks(path: string): AsyncGenerator<Buffer> {
     for await (const chunk of createReadStream(path)) yield chunk as Buffer
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
-    throw new CliError(code === 'ENOENT' ? `there is no file ${path}` : `cannot read ${path}: ${message}`)
+    throw new CliError(code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`)
   }
 }
 
@@ -291,7 +287,9 @@ class Tally {
     const { unsettled } = this
     if (unsettled === 0) return
     const [records, they] = unsettled === 1 ? ['1 record was', 'it'] : [`${unsettled} records were`, 'they']
-    this.fail(new CliError(`ended before ${records} acknowledged: ${they} may be stored or not`))
+    this.fail(
+      new CliError(`interrupted before ${records} acknowledged: ${they} may or may not have been stored`),
+    )
   }
 
   get isStopped(): boolean {
@@ -327,10 +325,10 @@ class Tally {
 
   summary(): string[] {
     const { total } = this
-    const lines = [`${total} record${total === 1 ? '' : 's'} to ${this.#topic}`]
+    const lines = [`produced ${total} record${total === 1 ? '' : 's'} to ${this.#topic}`]
     for (const [partition, { count, first, last }] of [...this.#ranges].sort(([a], [b]) => a - b)) {
       const offsets =
-        first < 0 ? 'offsets not known' : first === last ? `offset ${first}` : `offsets ${first} to ${last}`
+        first < 0 ? 'offsets unknown' : first === last ? `offset ${first}` : `offsets ${first} to ${last}`
       lines.push(`  partition ${partition}: ${count} (${offsets})`)
     }
     return lines
@@ -369,54 +367,53 @@ function parseAcks(text: string): -1 | 0 | 1 {
   if (text === 'all' || text === '-1') return -1
   if (text === '0') return 0
   if (text === '1') return 1
-  throw new InvalidArgumentError('it must be all, 1 or 0.')
+  throw new InvalidArgumentError('expected all, 1 or 0.')
 }
 
 /** The `produce` command. */
 export function produceCommand(program: Command, wiring: Wiring): void {
   const command = program
-    .command('produce <topic>')
-    .description('write each line of the input as a record')
-    .option('-K, --key-separator <text>', 'what ends the key of a line; without it records have no key')
-    .option('-k, --key <text>', 'the key of every record')
+    .command('produce')
+    .argument('<topic>', 'topic to write to')
+    .description('write each line of stdin to a topic as a record')
     .option(
-      '--from-json',
-      'each line is a record as consume --json prints it: value, key, headers, partition, timestamp',
+      '-K, --key-separator <text>',
+      'split each line into key and value at the first occurrence of this text',
     )
-    .option('-f, --format <text>', 'how a line is a record, with %k %v %p %T %h (see below)', parseFormat)
-    .option('-H, --header <name=value>', 'a header of every record; repeatable', collectPairs)
+    .option('-k, --key <text>', 'key for every record')
+    .option('--from-json', 'read each line as a JSON record, in the format of consume --json')
+    .option('-f, --format <text>', 'parse each line with this pattern (see below)', parseFormat)
+    .option('-H, --header <name=value>', 'add this header to every record; repeatable', collectPairs)
     .option(
       '-p, --partition <number>',
-      'the partition of every record (default: by key, or as batches fill)',
+      'partition for every record (default: by key hash; sticky without a key)',
       parseWhole,
     )
-    .addOption(acksOption('whose storing is waited for: all in-sync replicas, the leader, nobody'))
+    .addOption(acksOption('acknowledgments to wait for: all in-sync replicas, the leader only, or none'))
     .addOption(
-      new Option('-z, --compression <codec>', 'how batches are compressed')
-        .choices(COMPRESSIONS)
-        .default('none'),
+      new Option('-z, --compression <codec>', 'compression codec').choices(COMPRESSIONS).default('none'),
     )
-    .option('--idempotent', 'let the broker drop what a retry sends twice')
-    .option('-Z, --empty-as-null', 'an empty value is null: it deletes its key from a compacted topic')
-    .option('--rate <number>', 'at most so many records a second', parseCount)
-    .option('--file <path>', 'read the lines of a file instead of the input; repeatable', collectNames)
-    .option('--whole', 'all of the input, or each file, is the value of one record')
-    .addHelpText(
-      'after',
-      '\nIn --format: %k key, %v value, %p partition, %T timestamp in ms, %h headers as name=value,name=value, each up to the\ntext that follows it and the last to the end of the line; %% a percent sign; %k{hex} %v{base64}; \\t \\xHH.',
+    .option(
+      '--idempotent',
+      'use an idempotent producer, so that retries create no duplicates; requires --acks all',
     )
+    .option('-Z, --empty-as-null', 'send empty values as null (tombstones in a compacted topic)')
+    .option('--rate <number>', 'maximum records per second', parseCount)
+    .option('--file <path>', 'read from this file instead of stdin; repeatable', collectNames)
+    .option('--single-record', 'send all of stdin, or each file, as one record')
     .allowExcessArguments()
     .action((topic: string, options: ProduceOptions) =>
       wiring.client(command, async (session) => {
         const [, ...others] = command.args
         if (others.length > 0)
           throw new CliError(
-            `records are read from the input: echo '${others.join(' ')}' | millrace produce ${topic}`,
+            `produce reads records from stdin, not from arguments: echo '${others.join(' ')}' | millrace produce ${topic}`,
             EXIT_USAGE,
           )
         return produce(session, topic, options)
       }),
     )
+  wiring.details(command, ...PRODUCE_HELP)
   wiring.example(
     command,
     'echo hello | millrace produce greetings',

@@ -10,9 +10,17 @@ import type { Wiring } from '../wiring.ts'
 
 /** The kinds of profiles: the path at the broker, what the file is called, and what it is. */
 const PROFILES = {
-  cpu: { extension: 'cpuprofile', takesTime: true, what: 'where the CPU time goes' },
-  heap: { extension: 'heapprofile', takesTime: true, what: 'who allocates memory' },
-  'heap-snapshot': { extension: 'heapsnapshot', takesTime: false, what: 'all that is in memory' },
+  cpu: { extension: 'cpuprofile', takesTime: true, what: 'record a CPU profile' },
+  heap: {
+    extension: 'heapprofile',
+    takesTime: true,
+    what: 'record a sampling profile of memory allocations',
+  },
+  'heap-snapshot': {
+    extension: 'heapsnapshot',
+    takesTime: false,
+    what: 'take a heap snapshot; this pauses the broker and can double its memory use',
+  },
 } as const
 export type ProfileName = keyof typeof PROFILES
 
@@ -33,11 +41,13 @@ export async function profile(
   const seconds = options.seconds ?? 10
   const output = options.output ?? `millrace.${extension}`
   const query = takesTime ? `?seconds=${seconds}` : ''
-  io.status(takesTime ? `profiling for ${seconds} s` : 'taking a snapshot')
+  io.status(takesTime ? `profiling for ${seconds} s` : 'taking a heap snapshot')
   try {
     const response = await broker.ask(`/debug/profile/${name}${query}`)
     if (response.status !== 200 || response.body === null)
-      throw new CliError(`${broker.address} refuses: ${await problemOf(response)}`)
+      throw new CliError(
+        `the broker at ${broker.address} rejected the profile request: ${await problemOf(response)}`,
+      )
     await save(response, output)
   } finally {
     io.status('')
@@ -65,21 +75,27 @@ async function save(response: Response, output: string): Promise<void> {
 
 function parseSeconds(text: string): number {
   const seconds = /^\d+(\.\d+)?$/.test(text) ? Number(text) : 0
-  if (seconds <= 0 || seconds > 300) throw new InvalidArgumentError('it must be above 0 and up to 300.')
+  if (seconds <= 0 || seconds > 300)
+    throw new InvalidArgumentError('expected a number of seconds greater than 0 and at most 300.')
   return seconds
 }
 
 /** The `profile` group of commands. */
 export function profileCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('profile').description('look into a running broker, over its HTTP listener')
+  const group = program.command('profile').description('capture CPU and memory profiles of a running broker')
   for (const [name, { takesTime, what }] of Object.entries(PROFILES)) {
     const command = withHttpOption(group.command(name))
-      .description(`write down ${what}, in the format of Chrome’s DevTools`)
-      .option('--output <file>', `the file (default: millrace.${PROFILES[name as ProfileName].extension})`)
+      .description(what)
+      .option('--output <file>', `output file (default: millrace.${PROFILES[name as ProfileName].extension})`)
     if (takesTime)
-      command.option('--seconds <seconds>', 'how long to watch, up to 300 (default: 10)', parseSeconds)
+      command.option('--seconds <seconds>', 'profiling duration, at most 300 (default: 10)', parseSeconds)
     command.action((options: ProfileOptions) =>
       wiring.local(command, (io, json) => profile(io, json, name as ProfileName, options)),
+    )
+    wiring.details(
+      command,
+      'Open the file in Chrome DevTools. The broker must have been started with --http. It accepts ' +
+        'profile requests only from localhost, unless http.profiles.remote is set.',
     )
     wiring.example(
       command,

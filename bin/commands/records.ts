@@ -5,6 +5,7 @@ import { noSuchPartition } from '../../src/client/partition-range.ts'
 import { partitionKey } from '../../src/client/position.ts'
 import { findTopic } from '../../src/client/topic-admin.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../exit-code.ts'
+import { POSITION_HELP } from '../help-text.ts'
 import { parseWhole } from '../parse.ts'
 import type { Session } from '../session.ts'
 import { renderTable } from '../table.ts'
@@ -28,7 +29,7 @@ async function recordsDelete(
   const before = parseStart(options.before, io.environment.wallMs(), '--before')
   if (before.kind === 'earliest')
     throw new CliError(
-      'there is nothing before the beginning: --before takes end, an offset or a time',
+      '--before beginning would delete no records: specify end, an offset or a time',
       EXIT_USAGE,
     )
   const { partitions: all } = await findTopic(cluster, topic)
@@ -75,26 +76,29 @@ async function recordsDelete(
     newStart - start,
   ])
   await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
-  io.note(executed ? `deleted from ${topic}` : 'nothing was deleted: --execute does it, for good')
+  io.note(
+    executed
+      ? `deleted records from topic ${topic}`
+      : 'dry run: pass --execute to delete these records permanently',
+  )
   return EXIT_OK
 }
 
 /** The `records` group of commands. */
 export function recordsCommands(program: Command, wiring: Wiring): void {
-  const records = program.command('records').description('delete records from the beginning of partitions')
+  const records = program.command('records').description('delete old records from a topic')
   const remove = records
-    .command('delete <topic>')
+    .command('delete')
+    .argument('<topic>', 'topic name')
     .alias('trim-prefix')
-    .description('delete the records before a place, for good; without --execute only show what would go')
-    .requiredOption(
-      '-o, --before <position>',
-      'end, an offset, a duration back from now (7d), a time (2026-01-31T12:00:00Z) or @MILLISECONDS',
-    )
-    .option('-p, --partition <number>', 'this partition only (default: all)', parseWhole)
-    .option('--execute', 'do it')
+    .description('permanently delete the records before a position (dry run without --execute)')
+    .requiredOption('-o, --before <position>', 'delete records before this position (see below)')
+    .option('-p, --partition <number>', 'only this partition (default: all)', parseWhole)
+    .option('--execute', 'delete the records')
     .action((topic: string, options: RecordsDeleteOptions) =>
       wiring.client(remove, (session) => recordsDelete(session, topic, options)),
     )
+  wiring.details(remove, ...POSITION_HELP)
   wiring.example(
     remove,
     'millrace records delete orders --before 7d',

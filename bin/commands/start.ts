@@ -56,11 +56,12 @@ export async function start(
     wallMs: () => io.environment.wallMs(),
     write: (line) => io.noteText(line),
   })
-  for (const { place, what } of settings.ignored) logger.warn(`${what}: it is left out`, { setting: place })
+  for (const { place, what } of settings.ignored)
+    logger.warn(`ignored a setting in the config file: ${what}`, { location: place })
   io.outliveReaders()
   io.onFault((error) => {
     const { message, stack } = error instanceof Error ? error : new Error(String(error))
-    logger.error('the broker ends: it has met a fault of its own', { reason: message, stack })
+    logger.error('unexpected internal error, shutting down', { reason: message, stack })
     io.exitAtOnce(EXIT_FAILED)
   })
   try {
@@ -71,7 +72,7 @@ export async function start(
   } catch (error) {
     // Whoever reads a log of objects finds the end in it too.
     if (!(error instanceof CliError) || json || format === 'pretty') throw error
-    logger.error('the broker ends', { reason: error.message })
+    logger.error('fatal error, shutting down', { reason: error.message })
     return error.exitCode
   } finally {
     await io.noted(NOTED_MS_MAX)
@@ -101,7 +102,7 @@ async function run(
     await broker.close().catch(() => {})
     throw startFault(reason, options)
   }
-  if (isShown) io.note('stopping (a second signal ends the process at once)')
+  if (isShown) io.note('shutting down (press Ctrl-C again to exit immediately)')
   else logger.info('stopping')
   await broker.close()
   if (!isShown) logger.info('stopped')
@@ -150,51 +151,57 @@ function readyFields({ listeners, http, nodeId, clusterId, dataDirectory }: Runn
 export function startCommand(program: Command, wiring: Wiring): void {
   const command = program
     .command('start')
-    .description('run a broker in this process')
-    .option('--data <directory>', `where everything is kept (default: ${DATA_DEFAULT})`, parseDirectory)
+    .description('start a broker')
+    .option(
+      '--data <directory>',
+      `data directory; created if missing (default: ${DATA_DEFAULT})`,
+      parseDirectory,
+    )
     .option(
       '--listen <host:port>',
-      `where clients connect; port 0 takes a free one, :PORT every interface (default: ${BOOTSTRAP_DEFAULT})`,
+      `address of the Kafka listener; :PORT binds all interfaces, and port 0 picks a free port (default: ${BOOTSTRAP_DEFAULT})`,
       parseListen,
     )
     .option(
       '--advertise <host:port>',
-      'the address that clients are told, if it is another one',
+      'address to advertise to clients, if it differs from --listen (NAT, containers)',
       parseAdvertised,
     )
-    .option('--config <file>', 'settings as in Kafka’s server.properties')
-    .option('--set <name=value>', 'one setting, over the file and the other options; repeatable', collectPair)
+    .option('--config <file>', "broker config file in Kafka's server.properties format")
+    .option(
+      '--set <name=value>',
+      'set a broker config, overriding the file and other options; repeatable',
+      collectPair,
+    )
     .option(
       '--http <host:port>',
-      `serve HTTP there: health, metrics, records, and profiles only if it is given (default: ${HTTP_DEFAULT})`,
+      `address for the HTTP API, health checks and metrics; setting it also enables profiling (default: ${HTTP_DEFAULT})`,
       parseHttp,
     )
     .option(
       '--insecure',
-      'let others than this machine use what nobody has to authenticate to: every listener, and records over HTTP (default: they may not)',
+      'allow unauthenticated access from other machines, on every listener and the HTTP API',
     )
     .option(
       '--peer <host:port>',
-      `where other brokers of the cluster reach this one (default: ${PEER_DEFAULT})`,
+      `address of the listener for traffic between brokers (default: ${PEER_DEFAULT})`,
       parseListen,
     )
     .option(
       '--join <host:port>',
-      'with a new data directory: join the cluster of the broker with that --peer',
+      'on first start, join the cluster of the broker with this --peer address',
       parsePeer,
     )
     .option(
       '--peers <host:port,...>',
-      'with new data directories: become one cluster, of the brokers with these --peer; the same list for each',
+      'on first start, form a new cluster from these --peer addresses; give every broker the same list',
       collectPeers,
     )
-    .addOption(
-      new Option('--log-level <level>', 'what is told on stderr').choices(LOG_LEVELS).default('info'),
-    )
+    .addOption(new Option('--log-level <level>', 'minimum log level').choices(LOG_LEVELS).default('info'))
     .addOption(
       new Option(
         '--log-format <format>',
-        'how it is told (default: pretty on a terminal, else json)',
+        'log format (default: pretty on a terminal, otherwise json)',
       ).choices(LOG_FORMATS),
     )
     .action((options: StartOptions) =>
@@ -203,6 +210,17 @@ export function startCommand(program: Command, wiring: Wiring): void {
         return start(io, json, options, startBroker)
       }),
     )
+  wiring.details(
+    command,
+    '--set overrides the other options, which override the --config file. An unknown config name ' +
+      'is an error in --set, and a warning in the file.',
+    'If the default HTTP or peer port is in use, the broker logs a warning and starts without ' +
+      'that listener. If you chose the address, startup fails instead. To disable either listener, ' +
+      'use --set http.listener=none or --set peer.listener=none.',
+    'SIGINT or SIGTERM starts a graceful shutdown, and a second signal exits immediately. With ' +
+      '--json, the broker prints one object with "ready":true and its addresses on stdout when ' +
+      'clients can connect.',
+  )
   wiring.example(
     command,
     'millrace start --data /var/lib/millrace --listen 0.0.0.0:9092 --advertise broker.example:9092 --insecure',

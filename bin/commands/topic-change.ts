@@ -33,7 +33,8 @@ async function topicAlter(
 function changesOf(options: TopicAlterOptions): Map<string, ConfigChange> {
   const changes = new Map<string, ConfigChange>()
   const add = (name: string, change: ConfigChange): void => {
-    if (changes.has(name)) throw new CliError(`${name} cannot be changed twice at once`, EXIT_USAGE)
+    if (changes.has(name))
+      throw new CliError(`config ${name} is changed more than once in this command`, EXIT_USAGE)
     changes.set(name, change)
   }
   for (const [name, value] of Object.entries(options.set ?? {})) add(name, value)
@@ -41,7 +42,7 @@ function changesOf(options: TopicAlterOptions): Map<string, ConfigChange> {
   for (const [name, append] of Object.entries(options.append ?? {})) add(name, { append })
   for (const [name, subtract] of Object.entries(options.subtract ?? {})) add(name, { subtract })
   if (changes.size > 0) return changes
-  throw new CliError('say what to change: --set NAME=VALUE or --unset NAME', EXIT_USAGE)
+  throw new CliError('no changes specified: use --set NAME=VALUE or --unset NAME', EXIT_USAGE)
 }
 
 /** The options of `topic add-partitions`. */
@@ -60,7 +61,10 @@ async function topicAddPartitions(
   const { io, json, cluster } = session
   const { to, num } = options
   if ((to === undefined) === (num === undefined))
-    throw new CliError('say how many: --to N in all, or --num N more', EXIT_USAGE)
+    throw new CliError(
+      'specify either --to (the new partition count) or --num (how many partitions to add)',
+      EXIT_USAGE,
+    )
   const dryRun = options.dryRun === true
   return forEachName(session, names, async (name) => {
     const before = (await findTopic(cluster, name)).partitions.length
@@ -69,7 +73,7 @@ async function topicAddPartitions(
     if (json) await io.out(`${JSON.stringify({ topic: name, before, partitions, executed: !dryRun })}\n`)
     else
       io.note(
-        `${dryRun ? 'would grow' : 'grew'} topic ${name} from ${before} to ${partitions} partitions (keys may now go to others than before)`,
+        `${dryRun ? 'would increase' : 'increased'} topic ${name} from ${before} to ${partitions} partitions (existing keys may map to different partitions)`,
       )
   })
 }
@@ -77,18 +81,19 @@ async function topicAddPartitions(
 /** The commands of the `topic` group that change one. */
 export function topicChangeCommands(topic: Command, wiring: Wiring): void {
   const alter = topic
-    .command('alter <name...>')
+    .command('alter')
+    .argument('<name...>', 'topic names')
     .alias('alter-config')
-    .description('change the configuration of topics')
-    .option('-s, --set <name=value>', 'set an entry; repeatable', collectPair)
-    .option('--unset <name>', 'let an entry be as the broker is set; repeatable', collectNames)
-    .option('--append <name=value>', 'put elements to an entry that is a list; repeatable', collectPair)
+    .description('change topic configs')
+    .option('-s, --set <name=value>', 'set a config; repeatable', collectPair)
+    .option('--unset <name>', 'reset a config to the broker default; repeatable', collectNames)
     .option(
-      '--subtract <name=value>',
-      'take elements out of an entry that is a list; repeatable',
+      '--append <name=value>',
+      'add values to a list config, such as cleanup.policy; repeatable',
       collectPair,
     )
-    .option('--dry-run', 'let the broker check it, and change nothing')
+    .option('--subtract <name=value>', 'remove values from a list config; repeatable', collectPair)
+    .option('--dry-run', 'validate the change without applying it')
     .action((names: string[], options: TopicAlterOptions) =>
       wiring.client(alter, (session) => topicAlter(session, names, options)),
     )
@@ -98,11 +103,12 @@ export function topicChangeCommands(topic: Command, wiring: Wiring): void {
     'millrace topic alter orders payments --append cleanup.policy=compact',
   )
   const grow = topic
-    .command('add-partitions <name...>')
-    .description('grow topics; partitions cannot be taken away again')
-    .option('--to <count>', 'how many partitions each is to have in all', parseCount)
-    .option('-n, --num <count>', 'how many more each is to have', parseCount)
-    .option('--dry-run', 'let the broker check it, and change nothing')
+    .command('add-partitions')
+    .argument('<name...>', 'topic names')
+    .description('add partitions to topics (cannot be undone)')
+    .option('--to <count>', 'new total number of partitions', parseCount)
+    .option('-n, --num <count>', 'number of partitions to add', parseCount)
+    .option('--dry-run', 'validate the change without applying it')
     .action((names: string[], options: AddPartitionsOptions) =>
       wiring.client(grow, (session) => topicAddPartitions(session, names, options)),
     )

@@ -46,7 +46,9 @@ async function topicCreate(
     }
     const made = await createOne(session, shape, options).catch((error) => {
       if (isKafkaError(error, 'TOPIC_ALREADY_EXISTS'))
-        session.io.note(`--if-not-exists leaves ${name} as it is, and creates ${name}.delay alone`)
+        session.io.note(
+          `pass --if-not-exists to keep the existing topic ${name} and create only ${name}.delay`,
+        )
       throw error
     })
     const room = { name: `${name}.delay`, configs: { 'delayed.target': name }, ...replicas }
@@ -69,7 +71,9 @@ async function createRoom(
     const { configs } = await describeTopic(session.cluster, room.name)
     if (configs['delayed.target'] !== target) {
       const change = `millrace config set topic ${room.name} delayed.target=${target}`
-      session.io.note(`${room.name} delivers nothing to ${target}: '${change}' has it do so`)
+      session.io.note(
+        `topic ${room.name} exists but is not a delay topic for ${target}: to make it one, run '${change}'`,
+      )
       throw error
     }
     await createOne(session, room, options)
@@ -95,7 +99,9 @@ async function createOne(
       const done = validateOnly ? 'would create' : 'created'
       io.note(`${done} topic ${name}${shapeOf(partitions, replicationFactor)}`)
       if (replicationFactor === 2 && created.needsMajority)
-        io.note('2 replicas keep records twice, but both must be there to write: with 3 one may be away')
+        io.note(
+          'note: writes need a majority of replicas, so with 2 replicas both must be up; use 3 to tolerate a broker failure',
+        )
     }
     return partitions
   } catch (error) {
@@ -106,14 +112,14 @@ async function createOne(
       await io.out(
         `${JSON.stringify({ topic: name, partitions: partitions.length, replicationFactor, created: false })}\n`,
       )
-    else io.note(`topic ${name} is there already${shapeOf(partitions.length, replicationFactor)}`)
+    else io.note(`topic ${name} already exists${shapeOf(partitions.length, replicationFactor)}`)
     return partitions.length
   }
 }
 
 function shapeOf(partitions: number, replicationFactor: number): string {
   if (partitions < 0) return ''
-  return `: ${count(partitions, 'partition')}, ${count(replicationFactor, 'replica')} of each`
+  return `: ${count(partitions, 'partition')}, replication factor ${replicationFactor}`
 }
 
 function count(number: number, noun: string): string {
@@ -253,40 +259,45 @@ async function topicDelete(
     else await io.out(`${name}\n`)
   })
   if (!executed && !json)
-    io.note(`nothing was deleted: --execute deletes ${count(names.length, 'topic')}, for good`)
+    io.note(`dry run: pass --execute to delete ${count(names.length, 'topic')} permanently`)
   return exitCode
 }
 
 /** The `topic` group of commands. */
 export function topicCommands(program: Command, wiring: Wiring): void {
-  const topic = program.command('topic').description('create, list, describe, change and delete topics')
+  const topic = program.command('topic').description('manage topics')
   topicCreateCommand(topic, wiring)
   const list = topic
-    .command('list [name...]')
+    .command('list')
+    .argument('[name...]', 'topics to list (default: all)')
     .alias('ls')
-    .description('list topics: all, or those named')
-    .option('-i, --internal', 'internal topics too')
+    .description('list topics')
+    .option('-i, --internal', 'include internal topics')
     .option('-r, --regex', REGEX_HELP)
     .action((words: string[], options: TopicListOptions) =>
       wiring.client(list, (session) => topicList(session, words, options)),
     )
   wiring.example(list, 'millrace topic list --internal', "millrace topic list --regex 'orders-.*'")
   const describe = topic
-    .command('describe [name...]')
-    .description(
-      'show partitions, leaders, offsets and the configuration that is not default (of all topics unless named)',
-    )
+    .command('describe')
+    .argument('[name...]', 'topic names')
+    .description('show partitions, leaders, offsets and config overrides (default: all topics)')
     .option('-r, --regex', REGEX_HELP)
     .action((words: string[], options: { regex?: boolean }) =>
       wiring.client(describe, (session) => topicDescribe(session, words, options)),
     )
+  wiring.details(
+    describe,
+    'START is the first offset in the partition. END is the offset that the next record will get.',
+  )
   wiring.example(describe, 'millrace topic describe orders')
   topicChangeCommands(topic, wiring)
   const remove = topic
-    .command('delete <name...>')
-    .description('delete topics and all that is in them')
-    .option('-r, --regex', `${REGEX_HELP}; without --execute only show what would go`)
-    .option('--execute', 'with --regex: do it')
+    .command('delete')
+    .argument('<name...>', 'topic names')
+    .description('permanently delete topics and their records')
+    .option('-r, --regex', `${REGEX_HELP}; dry run without --execute`)
+    .option('--execute', 'with --regex, delete the matching topics')
     .action((words: string[], options: TopicDeleteOptions) =>
       wiring.client(remove, (session) => topicDelete(session, words, options)),
     )
@@ -295,21 +306,34 @@ export function topicCommands(program: Command, wiring: Wiring): void {
 
 function topicCreateCommand(topic: Command, wiring: Wiring): void {
   const create = topic
-    .command('create <name...>')
+    .command('create')
+    .argument('<name...>', 'topic names')
     .description('create topics')
-    .option('-p, --partitions <count>', 'how many partitions (default: as the broker is set)', parseCount)
     .option(
-      '-r, --replication-factor <count>',
-      'how many replicas of each (default: as the broker is set)',
+      '-p, --partitions <count>',
+      "number of partitions (default: the broker's num.partitions)",
       parseCount,
     )
-    .option('-c, --config <name=value>', 'a configuration entry of the topics; repeatable', collectPair)
-    .option('--delay', 'also create NAME.delay, whose records are delivered to the topic in their time')
-    .option('--if-not-exists', 'a topic that is there already is left as it is, and no failure')
-    .option('-d, --dry-run', 'let the broker check it, and create nothing')
+    .option(
+      '-r, --replication-factor <count>',
+      "replicas per partition (default: the broker's default.replication.factor)",
+      parseCount,
+    )
+    .option('-c, --config <name=value>', 'set a topic config; repeatable', collectPair)
+    .option(
+      '--delay',
+      'also create the delay topic NAME.delay, which delivers its records to NAME when they are due',
+    )
+    .option('--if-not-exists', 'succeed without changes if the topic already exists')
+    .option('-d, --dry-run', 'validate the request without creating topics')
     .action((names: string[], options: TopicCreateOptions) =>
       wiring.client(create, (session) => topicCreate(session, names, options)),
     )
+  wiring.details(
+    create,
+    'Writes need a majority of the replicas. With 3 replicas, one broker can be down. With 2 ' +
+      'replicas, both must be up.',
+  )
   wiring.example(
     create,
     'millrace topic create orders --partitions 6 --config cleanup.policy=compact',

@@ -25,7 +25,7 @@ async function transactionList(session: Session, options: TransactionListOptions
   const { io, json, cluster } = session
   const openLongerThanMs = options.openFor === undefined ? null : parseDuration(options.openFor)
   if (options.openFor !== undefined && openLongerThanMs === null)
-    throw new CliError(`--open-for takes a duration such as 15m: not '${options.openFor}'`, EXIT_USAGE)
+    throw new CliError(`invalid --open-for '${options.openFor}': expected a duration such as 15m`, EXIT_USAGE)
   const transactions = await listTransactions(cluster, {
     states: options.state ?? [],
     ...(openLongerThanMs === null ? {} : { openLongerThanMs }),
@@ -116,7 +116,7 @@ async function transactionProducers(
     return EXIT_OK
   }
   const heading = [
-    ...['PARTITION', 'PRODUCER', 'EPOCH', 'SEQUENCE', 'OPEN FROM'].map((title) => ({ title, numeric: true })),
+    ...['PARTITION', 'PRODUCER', 'EPOCH', 'SEQUENCE', 'TXN START'].map((title) => ({ title, numeric: true })),
     { title: 'LAST WRITE' },
   ]
   const rows = producers.map((producer) => [
@@ -151,7 +151,7 @@ async function transactionAbort(
   const places = [topic, partition, startOffset].filter((value) => value !== undefined).length
   if ((transactionalId === undefined) === (places === 0) || (places !== 0 && places !== 3))
     throw new CliError(
-      'name a transactional id, or a place with --topic, --partition and --start-offset',
+      'specify either a transactional ID, or all of --topic, --partition and --start-offset',
       EXIT_USAGE,
     )
   if (transactionalId !== undefined) return abortById(session, transactionalId)
@@ -161,7 +161,7 @@ async function transactionAbort(
   if (json) await io.out(`${JSON.stringify({ ...place, producerId, producerEpoch, aborted: true })}\n`)
   else
     io.note(
-      `aborted what producer ${producerId} had open in ${topic} [${partition}] from offset ${startOffset}`,
+      `aborted the transaction of producer ${producerId} that started at offset ${startOffset} in ${topic} [${partition}]`,
     )
   return EXIT_OK
 }
@@ -174,7 +174,7 @@ async function abortById({ io, json, cluster }: Session, transactionalId: string
   else
     io.note(
       isOpen
-        ? `aborted transaction ${transactionalId}; its producer is fenced off and must begin anew`
+        ? `aborted transaction ${transactionalId}; its producer is fenced and must be restarted`
         : `nothing to abort: transaction ${transactionalId} is not open (${state})`,
     )
   return EXIT_OK
@@ -185,45 +185,57 @@ export function transactionCommands(program: Command, wiring: Wiring): void {
   const transaction = program
     .command('transaction')
     .alias('txn')
-    .description('list, describe and abort transactions')
+    .description('inspect and abort transactions')
   const list = transaction
     .command('list')
     .alias('ls')
-    .description('list transactional ids')
+    .description('list transactional IDs and their states')
     .option(
       '-s, --state <state>',
-      'only those in this state (Ongoing, CompleteCommit, ...); repeatable',
+      'only transactions in this state, such as Ongoing or CompleteCommit; repeatable',
       collectNames,
     )
-    .option('--open-for <duration>', 'only those that have been open for longer (15m)')
+    .option(
+      '--open-for <duration>',
+      'only transactions that have been open for longer than this, such as 15m',
+    )
     .action((options: TransactionListOptions) =>
       wiring.client(list, (session) => transactionList(session, options)),
     )
   wiring.example(list, 'millrace transaction list --state Ongoing --open-for 15m')
   const describe = transaction
-    .command('describe <id>')
-    .description('show a transactional id: state, producer and partitions')
+    .command('describe')
+    .argument('<id>', 'transactional ID')
+    .description('show the state, producer and partitions of a transactional ID')
     .action((id: string) => wiring.client(describe, (session) => transactionDescribe(session, id)))
   wiring.example(describe, 'millrace transaction describe billing-1')
   const producers = transaction
-    .command('producers <topic>')
+    .command('producers')
+    .argument('<topic>', 'topic name')
     .alias('describe-producers')
-    .description('show who has written to a topic, and from which offset on a transaction is open')
-    .option('-p, --partition <number>', 'this partition only (default: all)', parseWhole)
-    .option('--open', 'only those that have a transaction open')
+    .description("list a topic's producers and the start offsets of their open transactions")
+    .option('-p, --partition <number>', 'only this partition (default: all)', parseWhole)
+    .option('--open', 'only producers with an open transaction')
     .action((topic: string, options: { partition?: number; open?: boolean }) =>
       wiring.client(producers, (session) => transactionProducers(session, topic, options)),
     )
   wiring.example(producers, 'millrace transaction producers orders --open')
   const abort = transaction
-    .command('abort [id]')
-    .description('abort the open transaction of an id, or one that hangs in a partition')
-    .option('-t, --topic <name>', 'where a transaction hangs that no coordinator ends')
-    .option('-p, --partition <number>', 'its partition', parseWhole)
-    .option('--start-offset <offset>', 'the offset at which it began', parseOffset)
+    .command('abort')
+    .argument('[id]', 'transactional ID')
+    .description('abort an open or hanging transaction')
+    .option('-t, --topic <name>', 'topic of the hanging transaction')
+    .option('-p, --partition <number>', 'partition of the hanging transaction', parseWhole)
+    .option('--start-offset <offset>', 'first offset of the hanging transaction', parseOffset)
     .action((id: string | undefined, options: TransactionAbortOptions) =>
       wiring.client(abort, (session) => transactionAbort(session, id, options)),
     )
+  wiring.details(
+    abort,
+    'With a transactional ID, this fences the producer, which aborts its open transaction. For a ' +
+      'hanging transaction that no coordinator knows about, pass --topic, --partition and ' +
+      "--start-offset instead. 'millrace transaction producers' shows these values.",
+  )
   wiring.example(
     abort,
     'millrace transaction abort billing-1',

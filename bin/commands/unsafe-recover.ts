@@ -6,10 +6,15 @@ import { collectWholes, parseDirectory } from '../parse.ts'
 import type { Wiring } from '../wiring.ts'
 import { logRepair } from './log.ts'
 
-const WARNING = `Most replicas of some partitions are gone for good, and the copies here are to count alone. That gives up
-- every record that only the lost brokers had, acknowledged ones too;
-- what consumers, groups and transactions have seen of these: they may see other records at the same offsets.
-Start the lost brokers again instead, if there is any way. If not, no broker may ever run with their old data.`
+interface RecoverOptions {
+  readonly yes?: boolean
+  readonly lostBrokers?: readonly number[]
+}
+
+const WARNING = `WARNING: unsafe recovery continues partitions from this broker's replicas alone, without a quorum.
+  - Records stored only on the lost brokers are lost, even if they were acknowledged.
+  - Consumers and transactions may see different records at offsets that they have already read.
+Restart the lost brokers instead if you can. After recovery, never start them with their old data.`
 
 /** `unsafe-recover`: has the copies in a data directory go on alone. Without `isDone` it only says what that means. `lost`: the brokers that are gone. */
 export async function unsafeRecover(
@@ -26,22 +31,31 @@ export async function unsafeRecover(
   const paths = partitions.map((word) => {
     const [, topic, index] = /^([^/]+):(\d+)$/.exec(word) ?? []
     if (topic === undefined)
-      throw new CliError(`'${word}' names no partition: TOPIC:PARTITION does, such as orders:0`, EXIT_USAGE)
+      throw new CliError(
+        `invalid partition '${word}': expected TOPIC:PARTITION, such as orders:0`,
+        EXIT_USAGE,
+      )
     return `${root}/${topic}-${index}`
   })
   for (const [at, path] of paths.entries())
     if ((await fileSystem.stat(path)) === null)
       throw new CliError(
-        `there is no copy of ${partitions[at]} in ${root}: nothing was changed`,
+        `no replica of ${partitions[at]} found in ${root}: nothing was changed`,
         EXIT_NOT_FOUND,
       )
   let exitCode = EXIT_OK
   for (const path of paths.length === 0 ? [root] : paths) {
-    const found = await logRepair(io, json, fileSystem, path, { onlyCopy: true, yes: isDone, lost })
+    const found = await logRepair(io, json, fileSystem, path, {
+      removeOtherReplicas: true,
+      yes: isDone,
+      lost,
+    })
     if (found !== EXIT_OK) exitCode = found
   }
   if (isDone && exitCode === EXIT_OK && !json)
-    io.note('start this broker again as it was, and the lost ones on empty disks, under their old numbers')
+    io.note(
+      'now restart this broker, then start the lost brokers with empty data directories and their old IDs',
+    )
   return exitCode
 }
 
@@ -49,24 +63,29 @@ export async function unsafeRecover(
 export function unsafeRecoverCommand(program: Command, wiring: Wiring): void {
   const recover = program
     .command('unsafe-recover')
-    .description(
-      'go on with the copies of a stopped broker where most others are lost for good; loses records',
-    )
-    .argument('<directory>', 'its data directory', parseDirectory)
-    .argument('[topic:partition...]', 'these partitions only')
+    .description('recover partitions that lost quorum (may lose data)')
+    .argument('<directory>', 'data directory of the surviving broker, which must be stopped', parseDirectory)
+    .argument('[topic:partition...]', 'recover only these partitions')
     .option(
-      '--lost <id,...>',
-      'the brokers that are gone: only what has no leader without them goes on alone',
+      '--lost-brokers <id,...>',
+      'IDs of the permanently lost brokers; only partitions with no quorum without them are recovered',
       collectWholes,
     )
-    .option('--yes', 'do it')
-    .action(
-      (directory: string, partitions: string[], { yes, lost }: { yes?: boolean; lost?: readonly number[] }) =>
-        wiring.local(recover, async (io, json) => {
-          const { nodeFileSystem } = await import('../../src/storage/files/node-file-system.ts')
-          return unsafeRecover(io, json, nodeFileSystem, directory, partitions, yes === true, lost)
-        }),
+    .option('--yes', 'perform the recovery (default: dry run)')
+    .action((directory: string, partitions: string[], { yes, lostBrokers }: RecoverOptions) =>
+      wiring.local(recover, async (io, json) => {
+        const { nodeFileSystem } = await import('../../src/storage/files/node-file-system.ts')
+        return unsafeRecover(io, json, nodeFileSystem, directory, partitions, yes === true, lostBrokers)
+      }),
     )
+  wiring.details(
+    recover,
+    "Use this only when a majority of a partition's replicas is permanently lost. Run it on one " +
+      'surviving broker. Records stored only on the lost brokers are lost, even if they were ' +
+      'acknowledged. Never start those brokers with their old data again.',
+    'With up to three brokers, --lost-brokers defaults to all other brokers. A replica that was ' +
+      'still catching up is used only if you name its partition.',
+  )
   wiring.example(
     recover,
     'millrace unsafe-recover /var/lib/millrace',

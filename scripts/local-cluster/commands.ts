@@ -18,22 +18,22 @@ interface Command {
 const COMMANDS: Readonly<Record<string, Command>> = {
   status: {
     usage: 'status',
-    description: 'show the brokers and the links that are cut',
+    description: 'show the brokers and any network partitions',
     run: async (cluster) => statusOf(cluster),
   },
   kill: {
     usage: 'kill N',
-    description: 'end broker N at once (SIGKILL), as a crash does',
-    run: (cluster, words) => onBrokers(cluster, words, 'is killed', (broker) => broker.kill()),
+    description: 'kill broker N with SIGKILL, to simulate a crash',
+    run: (cluster, words) => onBrokers(cluster, words, 'was killed', (broker) => broker.kill()),
   },
   stop: {
     usage: 'stop N',
-    description: 'stop broker N in order: its leaderships are handed over first',
+    description: 'stop broker N gracefully, transferring leadership first',
     run: (cluster, words) => onBrokers(cluster, words, 'has stopped', (broker) => broker.stop()),
   },
   restart: {
     usage: 'restart N',
-    description: 'start broker N again on its data; one that runs is stopped before',
+    description: 'restart broker N with its existing data',
     run: (cluster, words) =>
       onBrokers(cluster, words, 'is ready', async (broker) => {
         await broker.stop()
@@ -42,17 +42,17 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
   pause: {
     usage: 'pause N',
-    description: 'let broker N stand still (SIGSTOP), as one that hangs',
+    description: 'freeze broker N with SIGSTOP, to simulate a hang',
     run: (cluster, words) => onBrokers(cluster, words, 'is paused', async (broker) => broker.pause()),
   },
   resume: {
     usage: 'resume N',
-    description: 'let it go on',
-    run: (cluster, words) => onBrokers(cluster, words, 'goes on', async (broker) => broker.resume()),
+    description: 'resume paused broker N',
+    run: (cluster, words) => onBrokers(cluster, words, 'has resumed', async (broker) => broker.resume()),
   },
-  cut: {
-    usage: 'cut A [B]',
-    description: 'cut the link between brokers A and B, or all of A; clients still reach both',
+  disconnect: {
+    usage: 'disconnect A [B]',
+    description: 'disconnect broker A from broker B, or from all brokers (network partition)',
     run: async (cluster, words) => {
       for (const [one, other] of linksOf(cluster, words)) {
         cluster.links.cut(one, other)
@@ -61,9 +61,9 @@ const COMMANDS: Readonly<Record<string, Command>> = {
       return cutsOf(cluster)
     },
   },
-  heal: {
-    usage: 'heal [A] [B]',
-    description: 'mend that link again, or all of A, or all',
+  reconnect: {
+    usage: 'reconnect [A] [B]',
+    description: 'restore the link from A to B, all links of A, or all links',
     run: async (cluster, words) => {
       const nodes = cluster.brokers.map(({ node }) => String(node))
       for (const [one, other] of words.length > 0
@@ -77,7 +77,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
   add: {
     usage: 'add',
-    description: 'start one more broker, which joins the others',
+    description: 'start another broker and join it to the cluster',
     run: async (cluster) => {
       const { node, port } = await cluster.add()
       return `broker ${node} is ready at 127.0.0.1:${port}`
@@ -88,12 +88,14 @@ const COMMANDS: Readonly<Record<string, Command>> = {
 /** Other words for the same, which people try. */
 const ALIASES: Readonly<Record<string, string>> = { start: 'restart', continue: 'resume', ls: 'status' }
 
+const USAGE_COLUMNS = 17
+
 /** The list of all commands. */
 export function commandsHelp(): string {
   const lines = Object.values(COMMANDS).map(
-    ({ usage, description }) => `  ${usage.padEnd(12)}  ${description}`,
+    ({ usage, description }) => `  ${usage.padEnd(USAGE_COLUMNS)}  ${description}`,
   )
-  return [...lines, `  ${'quit'.padEnd(12)}  stop all brokers in order and end`].join('\n')
+  return [...lines, `  ${'quit'.padEnd(USAGE_COLUMNS)}  stop all brokers gracefully and exit`].join('\n')
 }
 
 /** Does what the words say. */
@@ -102,7 +104,7 @@ export async function obey(cluster: LocalCluster, [name = '', ...words]: readonl
   const own = Object.hasOwn(ALIASES, name) ? ALIASES[name]! : name
   const command = Object.hasOwn(COMMANDS, own) ? COMMANDS[own] : undefined
   try {
-    if (command === undefined) throw new UsageError(`there is no command ${name}: help lists them`)
+    if (command === undefined) throw new UsageError(`unknown command ${name}: type help to list the commands`)
     return { exitCode: 0, text: await command.run(cluster, words) }
   } catch (error) {
     return answerOf(error)
@@ -122,7 +124,7 @@ async function onBrokers(
   outcome: string,
   action: (broker: LocalBroker) => Promise<void>,
 ): Promise<string> {
-  if (words.length === 0) throw new UsageError('say which broker: its number, or all')
+  if (words.length === 0) throw new UsageError('specify a broker ID, or all')
   const brokers = words.includes('all') ? cluster.brokers : words.map((word) => brokerOf(cluster, word))
   const results = await Promise.allSettled(brokers.map(action))
   const lines = results.map((result, index) =>
@@ -138,7 +140,7 @@ function messageOf(error: unknown): string {
 }
 
 function brokerOf(cluster: LocalCluster, word: string): LocalBroker {
-  if (!/^\d{1,9}$/.test(word)) throw new UsageError(`a broker is named by its number, not by ${word}`)
+  if (!/^\d{1,9}$/.test(word)) throw new UsageError(`invalid broker ID '${word}': expected a number`)
   return cluster.broker(Number(word))
 }
 
@@ -146,7 +148,7 @@ function brokerOf(cluster: LocalCluster, word: string): LocalBroker {
 function linksOf(cluster: LocalCluster, words: readonly string[]): [number, number][] {
   const [one, other, ...more] = words.map((word) => brokerOf(cluster, word).node)
   if (one === undefined || one === other || more.length > 0)
-    throw new UsageError('name one broker, or two: cut 1 2')
+    throw new UsageError('specify one broker ID or two different ones, such as: disconnect 1 2')
   if (other !== undefined) return [[one, other]]
   return cluster.brokers.filter(({ node }) => node !== one).map(({ node }) => [one, node])
 }
@@ -161,6 +163,6 @@ function statusOf(cluster: LocalCluster): string {
 
 function cutsOf({ links }: LocalCluster): string {
   const cuts = links.cuts.filter(({ from, to }) => from < to)
-  if (cuts.length === 0) return 'all links are whole'
-  return `cut: ${cuts.map(({ from, to }) => `${from} - ${to}`).join(', ')}`
+  if (cuts.length === 0) return 'no network partitions'
+  return `disconnected: ${cuts.map(({ from, to }) => `${from} - ${to}`).join(', ')}`
 }

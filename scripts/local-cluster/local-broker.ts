@@ -59,7 +59,7 @@ export class LocalBroker {
 
   /** Starts the process, whose own port for brokers is `peerPort`. Resolves when clients can connect. */
   async start(peerPort: number, words: readonly string[]): Promise<void> {
-    if (this.#process !== null) throw new ClusterError(`broker ${this.node} runs already`)
+    if (this.#process !== null) throw new ClusterError(`broker ${this.node} is already running`)
     const { directory, node, port } = this.#options
     mkdirSync(directory, { recursive: true })
     const log = openSync(this.logFile, 'a')
@@ -140,7 +140,7 @@ export class LocalBroker {
   }
 
   #signal(signal: NodeJS.Signals): void {
-    if (this.#process === null) throw new ClusterError(`broker ${this.node} does not run`)
+    if (this.#process === null) throw new ClusterError(`broker ${this.node} is not running`)
     this.#process.kill(signal)
   }
 
@@ -150,7 +150,7 @@ export class LocalBroker {
     try {
       return (JSON.parse(last) as { error: string }).error
     } catch {
-      return last === '' ? 'it has said nothing' : last
+      return last === '' ? 'its log is empty' : last
     }
   }
 }

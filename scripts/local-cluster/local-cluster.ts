@@ -82,7 +82,9 @@ export class LocalCluster {
   broker(node: number): LocalBroker {
     const broker = this.#brokers.get(node)
     if (broker !== undefined) return broker
-    throw new ClusterError(`there is no broker ${node}: there are ${[...this.#brokers.keys()].join(', ')}`)
+    throw new ClusterError(
+      `broker ${node} does not exist (broker IDs in this cluster: ${[...this.#brokers.keys()].join(', ')})`,
+    )
   }
 
   /** Starts the process of a broker that has none. */
@@ -115,7 +117,7 @@ export class LocalCluster {
   }
 
   async #open(node: number): Promise<LocalBroker> {
-    if (node > BROKERS_MAX) throw new ClusterError(`a local cluster has at most ${BROKERS_MAX} brokers`)
+    if (node > BROKERS_MAX) throw new ClusterError(`a local cluster can have at most ${BROKERS_MAX} brokers`)
     const { directory, tell } = this.#options
     const first = this.#options.port
     const [port, httpPort] =
@@ -125,11 +127,11 @@ export class LocalCluster {
     const peerPort = first === 0 ? 0 : port + PEER_PORT_DISTANCE
     await this.#links.open(node, peerPort).catch(({ message }: Error) => {
       const advice =
-        'another cluster may run already: scripts/cluster quit ends it, and --port takes other ports'
+        "another cluster may be running: stop it with 'scripts/cluster quit', or choose other ports with --port"
       throw new ClusterError(`${message} (${advice})`)
     })
     const failed = ({ node, logFile }: LocalBroker, reason: string): void =>
-      tell(`broker ${node} has ended by itself: ${reason} (its log: ${logFile})`)
+      tell(`broker ${node} exited unexpectedly: ${reason} (see ${logFile})`)
     const words = this.#options.words.map((word) => wordFor(node, word))
     const broker = new LocalBroker({ node, directory, port, httpPort, words, failed })
     this.#brokers.set(node, broker)

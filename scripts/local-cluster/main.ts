@@ -14,20 +14,20 @@ import { type Answer, askCluster, serveCommands } from './remote.ts'
  *     scripts/cluster 3
  *     scripts/cluster kill 2
  */
-const HELP = `Usage: scripts/cluster [N] [options]      start a cluster of N brokers on this machine (3)
-       scripts/cluster COMMAND [...]      give a command to the one that runs
+const HELP = `Usage: scripts/cluster [N] [options]      start a local cluster of N brokers (default: 3)
+       scripts/cluster COMMAND [...]      send a command to the running cluster
 
 Options:
-  --port P            clients find the first broker at P, the others behind it (9092)
-  --data DIRECTORY    keep the data there, and go on with what is there; else it goes when the cluster ends
-  --set NAME=VALUE    a setting for every broker; repeatable
-                      (the port of resp.listener or rls.listener is that of the first, the others have those behind it)
-  --help              show this
+  --port PORT         Kafka port of the first broker; the others use the next ports (default: 9092)
+  --data DIRECTORY    keep the data here and reuse it (default: a temporary directory)
+  --set NAME=VALUE    set a config on every broker; repeatable
+                      (the ports of resp.listener and rls.listener increase by 1 per broker)
+  --help              show help
 
-Commands, from another shell or at its prompt:
+Commands (type them at the prompt, or run them from another shell):
 ${commandsHelp()}
 
-Exit codes: 0 done, 1 failed, 2 wrong command line.`
+Exit codes: 0 success, 1 failure, 2 usage error.`
 
 const PORT_DEFAULT = 9092
 const COUNT_DEFAULT = 3
@@ -71,7 +71,7 @@ function knownCount(directory: string | undefined): number {
 }
 
 async function run(count: number, port: number, { data, set = [] }: Options): Promise<void> {
-  if (count === 0) throw new UsageError('a cluster has at least one broker')
+  if (count === 0) throw new UsageError('a cluster needs at least one broker')
   const directory = data === undefined ? await mkdtemp(join(tmpdir(), 'millrace-cluster-')) : resolve(data)
   const prompt = new Prompt()
   const words = set.flatMap((setting) => ['--set', setting])
@@ -101,7 +101,7 @@ async function serve(cluster: LocalCluster, prompt: Prompt, isKept: boolean): Pr
   })
   const ended = asked.then(() => {
     prompt.close()
-    console.log('stopping the brokers (ctrl-C once more kills them)')
+    console.log('stopping the brokers (press Ctrl-C again to kill them)')
     return cluster.close()
   })
   const answer = async (words: readonly string[]): Promise<Answer> => {
@@ -129,15 +129,15 @@ function welcome(cluster: LocalCluster, isKept: boolean): string {
 A cluster of ${cluster.brokers.length} brokers is ready:
   bootstrap   ${cluster.bootstrap}
   HTTP        ${cluster.http}
-  data, logs  ${cluster.directory} (${isKept ? 'they stay' : 'they go when it ends; --data DIRECTORY keeps them'})
+  data, logs  ${cluster.directory} (${isKept ? 'kept on exit' : 'deleted on exit; use --data DIRECTORY to keep them'})
 
-Use it from another terminal. With all brokers named, commands go on when any of them is killed:
+Try it from another terminal. List all brokers, so that commands still work when one is down:
   export MILLRACE_BOOTSTRAP=${cluster.bootstrap}
   export MILLRACE_HTTP=${cluster.http}
   ./millrace topic create orders --partitions 6
   ./millrace topic describe orders
 
-Type here, or after scripts/cluster in another terminal:
+Type a command here, or run scripts/cluster COMMAND in another terminal:
 ${commandsHelp()}
 `
 }
@@ -155,12 +155,12 @@ function parsed(words: readonly string[]): { values: Options; positionals: strin
       },
     })
   } catch (error) {
-    throw new UsageError(`${(error as Error).message} (--help tells more)`)
+    throw new UsageError(`${(error as Error).message} (use --help for usage)`)
   }
 }
 
 function portOf(text: string): number {
   const port = Number(text)
   if (/^\d{1,5}$/.test(text) && port < 64_900) return port
-  throw new UsageError(`--port takes a port below 64900, or 0 for free ones, not ${text}`)
+  throw new UsageError(`invalid --port '${text}': expected a port below 64900, or 0 to pick free ports`)
 }

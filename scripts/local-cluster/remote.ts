@@ -27,7 +27,7 @@ export async function serveCommands(
   chmodSync(directory, 0o700)
   const path = socketPath(port)
   if (await isServed(path))
-    throw new ClusterError(`a cluster runs at port ${port} already: choose another with --port`)
+    throw new ClusterError(`a cluster is already running on port ${port}: choose another port with --port`)
   rmSync(path, { force: true })
   const server = createServer((socket) => {
     socket.on('error', () => {})
@@ -46,12 +46,13 @@ export async function serveCommands(
 export async function askCluster(port: number | null, words: readonly string[]): Promise<Answer> {
   const ports = port === null ? await runningPorts() : [port]
   if (ports.length > 1)
-    throw new ClusterError(`several clusters run: say which by --port, of ${ports.join(', ')}`)
+    throw new ClusterError(`several clusters are running: choose one with --port (${ports.join(', ')})`)
   const socket = ports.length === 0 ? null : await opened(socketPath(ports[0]!))
-  if (socket === null) throw new ClusterError('no cluster runs here: start one with scripts/cluster 3')
+  if (socket === null)
+    throw new ClusterError("no local cluster is running: start one with 'scripts/cluster 3'")
   socket.write(`${JSON.stringify(words)}\n`)
   for await (const line of createInterface({ input: socket })) return JSON.parse(line) as Answer
-  throw new ClusterError('the cluster has ended meanwhile')
+  throw new ClusterError('the cluster shut down before it responded')
 }
 
 async function runningPorts(): Promise<number[]> {
