@@ -89,9 +89,9 @@ describe('client properties', () => {
     for (let time = 0; time < 2; time++) expect(commandConfigOf(io)).toEqual({ security: {} })
     const path = io.variables[COMMAND_CONFIG]
     expect(io.notes).toEqual([
-      `${path}: no client knows the setting secruity.protocol: did you mean security.protocol?`,
-      `${path}: no client knows the setting shoe.size`,
-      `${path}: line 4 is no setting of a client`,
+      `${path}: ignored unknown client setting secruity.protocol; did you mean security.protocol?`,
+      `${path}: ignored unknown client setting shoe.size`,
+      `${path}: ignored line 4, which is not a client setting`,
     ])
   })
 
@@ -111,13 +111,22 @@ describe('client properties', () => {
   })
 
   it.each([
-    ['security.protocol=TLS', "security.protocol is 'TLS': it must be one of PLAINTEXT, SSL"],
-    ['security.protocol=SASL_SSL', 'sasl.mechanism is not set: this client has PLAIN'],
-    ['security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=a', 'there is no password: give'],
-    ['security.protocol=SSL\nssl.keystore.location=DIR/jks', "own format: convert it by 'keytool"],
-    ['security.protocol=SSL\nssl.truststore.location=DIR/jks', "is not PEM: convert it by 'keytool"],
-    ['security.protocol=SSL\nssl.ca.location=DIR/none', 'there is no file'],
-    ['security.protocol=SSL\nssl.key.location=DIR/jks', 'the client has a key and no certificate'],
+    ['security.protocol=TLS', "invalid security.protocol 'TLS': expected one of PLAINTEXT, SSL"],
+    ['security.protocol=SASL_SSL', 'sasl.mechanism is not set: expected one of PLAIN'],
+    [
+      'security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=a',
+      'the SASL password is missing: set',
+    ],
+    [
+      'security.protocol=SSL\nssl.keystore.location=DIR/jks',
+      "is a JKS keystore, which is not supported; convert it with 'keytool",
+    ],
+    [
+      'security.protocol=SSL\nssl.truststore.location=DIR/jks',
+      "is not in PEM format; convert it with 'keytool",
+    ],
+    ['security.protocol=SSL\nssl.ca.location=DIR/none', 'file not found'],
+    ['security.protocol=SSL\nssl.key.location=DIR/jks', 'a private key but no certificate'],
   ])('that make no sense are refused: %j', (properties, fault) => {
     const files = { jks: Buffer.from([0xfe, 0xed, 0xfe, 0xed]).toString('latin1') }
     const io = ioWith(properties, {})

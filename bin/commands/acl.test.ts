@@ -16,23 +16,23 @@ const say = (words: string) => sayTo(broker.port, `${words} --http ${broker.http
 
 describe('millrace acl', () => {
   it('adds rules, lists those of a user or for a resource, and removes some or all', async () => {
-    expect((await say('acl list')).notes).toEqual(['no rules'])
+    expect((await say('acl list')).notes).toEqual(['no ACLs'])
     const added = await say(
       "acl add User:alice --allow read,write --deny delete --topic 'orders*' --schedule '*'",
     )
-    expect([added.exitCode, ...added.notes]).toEqual([0, 'added 6 rules'])
-    expect((await say('acl add bob --allow all --cluster --host 10.0.0.1')).notes).toEqual(['added a rule'])
+    expect([added.exitCode, ...added.notes]).toEqual([0, 'added 6 ACLs'])
+    expect((await say('acl add bob --allow all --cluster --host 10.0.0.1')).notes).toEqual(['added 1 ACL'])
     expect((await say('acl list bob')).lines).toEqual([
-      'PRINCIPAL  RULE   OPERATION  RESOURCE  NAME           HOST',
-      'User:bob   allow  all        cluster   kafka-cluster  10.0.0.1',
+      'PRINCIPAL  PERMISSION  OPERATION  RESOURCE  NAME           HOST',
+      'User:bob   allow       all        cluster   kafka-cluster  10.0.0.1',
     ])
     expect(jsonOf(await say('acl list --topic orders-eu --json'))).toHaveLength(3)
     expect(jsonOf(await say('acl list --topic other --json'))).toEqual([])
     expect(jsonOf(await say("acl list User:alice --topic 'orders*' --count 2 --json"))).toHaveLength(2)
-    expect((await say("acl remove alice --allow read --topic 'orders*'")).notes).toEqual(['removed a rule'])
-    expect((await say('acl remove alice')).notes).toEqual(['removed 5 rules'])
+    expect((await say("acl remove alice --allow read --topic 'orders*'")).notes).toEqual(['removed 1 ACL'])
+    expect((await say('acl remove alice')).notes).toEqual(['removed 5 ACLs'])
     const gone = await say('acl remove alice')
-    expect([gone.exitCode, ...gone.notes]).toEqual([3, 'error: User:alice has no such rule'])
+    expect([gone.exitCode, ...gone.notes]).toEqual([3, 'error: no matching ACLs found for User:alice'])
   })
 
   it('names users as Kafka does, where they are what somebody has a right to', async () => {
@@ -41,13 +41,13 @@ describe('millrace acl', () => {
     expect((await say('acl list carol')).lines.slice(1).map((line) => line.split(/ +/)[4])).toEqual(
       expect.arrayContaining(['User:alice', 'User:bob', 'User:team-*', '*']),
     )
-    expect((await say(`acl remove carol ${users}`)).notes).toEqual(['removed 4 rules'])
+    expect((await say(`acl remove carol ${users}`)).notes).toEqual(['removed 4 ACLs'])
   })
 
   it.each([
-    ['acl add alice --allow read', 'name a resource'],
-    ['acl add alice --topic orders', '--allow or --deny says which operations'],
-    ['acl add alice --topic orders --allow fly', "there is no operation 'fly'"],
+    ['acl add alice --allow read', 'specify a resource'],
+    ['acl add alice --topic orders', 'specify the operations with --allow or --deny'],
+    ['acl add alice --topic orders --allow fly', "unknown operation 'fly'"],
   ])('%s is no command', async (words, text) => {
     const { exitCode, notes } = await say(words)
     expect(exitCode).toBe(2)
@@ -59,13 +59,13 @@ describe('millrace role', () => {
   it('creates roles, gives them to users, takes them back and deletes them', async () => {
     expect((await say('role list')).notes).toEqual(['no roles'])
     expect((await say('role create reader writer')).notes).toEqual([
-      'created the role reader',
-      'created the role writer',
+      'created role reader',
+      'created role writer',
     ])
-    expect((await say('role grant reader alice User:bob carl')).notes[1]).toBe('bob has now the role reader')
-    expect((await say('role revoke reader carl')).notes).toEqual(['carl has no longer the role reader'])
+    expect((await say('role grant reader alice User:bob carl')).notes[1]).toBe('bob now has role reader')
+    expect((await say('role revoke reader carl')).notes).toEqual(['carl no longer has role reader'])
     expect((await say('role list')).lines).toEqual(['ROLE    MEMBERS', 'reader  alice, bob', 'writer  -'])
-    expect((await say('role delete reader')).notes).toEqual(['deleted the role reader'])
+    expect((await say('role delete reader')).notes).toEqual(['deleted role reader'])
     expect((await say('role grant reader alice')).exitCode).toBe(3)
     expect(jsonOf(await say('role list --json'))).toEqual([{ name: 'writer', members: [] }])
   })

@@ -213,6 +213,11 @@ export function aclCommands(program: Command, wiring: Wiring): void {
     .action((principal: string, options: HttpOption & TermsOptions) =>
       wiring.local(add, (io, json) => aclAdd(io, json, principal, { ...options })),
     )
+  wiring.details(
+    add,
+    "Adds one ACL for each combination of operation and resource. A principal without a type is a user: alice means User:alice. The acl commands use the broker's HTTP API.",
+    'Operations: read, write, create, delete, alter, describe, cluster-action, describe-configs, alter-configs, idempotent-write, create-tokens, describe-tokens, two-phase-commit, all.',
+  )
   wiring.example(
     add,
     "millrace acl add User:alice --allow read,write --topic 'orders*'",
@@ -223,5 +228,9 @@ export function aclCommands(program: Command, wiring: Wiring): void {
     .action((principal: string, options: HttpOption & TermsOptions) =>
       wiring.local(remove, (io, json) => aclRemove(io, json, principal, { ...options })),
     )
+  wiring.details(
+    remove,
+    'Without options, removes every ACL of the principal. Exits with code 3 if no ACL matches.',
+  )
   wiring.example(remove, 'millrace acl remove User:alice --allow write --topic orders')
 }

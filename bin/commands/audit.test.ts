@@ -35,9 +35,9 @@ it('shows who did what, of one user, or only what was refused', async () => {
   expect(all.notes).toEqual([])
   expect(all.out).toMatch(/^20\S+Z {2}allowed {2}admin@127.0.0.1 {2}login PLAIN$/m)
   expect(all.out).toMatch(/^20\S+Z {2}allowed {2}admin@127.0.0.1 {2}CreateTopics orders$/m)
-  const refused = await sayAs('admin', 'audit --refused')
+  const refused = await sayAs('admin', 'audit --denied')
   expect(refused.out).toMatch(
-    /refused {2}eve@127.0.0.1 {2}CreateTopics mine {2}\(TOPIC_AUTHORIZATION_FAILED\)$/m,
+    /denied {3}eve@127.0.0.1 {2}CreateTopics mine {2}\(TOPIC_AUTHORIZATION_FAILED\)$/m,
   )
   expect(refused.out).not.toContain('allowed')
   const ofEve = jsonOf(await sayAs('admin', 'audit --user eve --json')) as { user: string }[]
@@ -50,6 +50,8 @@ it('says where there is none', async () => {
   const { exitCode, notes } = await sayTo(broker.port, 'audit')
   expect([exitCode, notes]).toEqual([
     1,
-    ['error: there is no audit log: brokers keep one where they have an authorizer or where clients log in'],
+    [
+      'error: this cluster has no audit log; brokers write one only when authentication or an authorizer is enabled',
+    ],
   ])
 })

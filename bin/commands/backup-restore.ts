@@ -102,6 +102,10 @@ export function backupRestoreCommand(backup: Command, wiring: Wiring): void {
     .action((place: string, options: RestoreOptions) =>
       wiring.local(command, (io, json) => backupRestore(io, json, place, options)),
     )
+  wiring.details(
+    command,
+    'No broker needs to be running. The result is a cluster of one broker with a new cluster ID. Other brokers can join it with empty data directories.',
+  )
   wiring.example(
     command,
     'millrace backup restore /mnt/backups/orders --data /var/lib/millrace',

@@ -227,6 +227,10 @@ export function backupScheduleCommand(backup: Command, wiring: Wiring): void {
         backupSchedule(io, json, place, command.optsWithGlobals<ScheduleOptions>()),
       ),
     )
+  wiring.details(
+    command,
+    'Without a --keep option, keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. Retries while brokers or the repository are unavailable.',
+  )
   wiring.example(
     command,
     'millrace backup schedule /mnt/backups/orders',

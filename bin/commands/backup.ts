@@ -166,6 +166,10 @@ export function backupCommands(program: Command, wiring: Wiring): void {
     .action((place: string, options: PlaceOptions) =>
       wiring.local(list, (io, json) => backupList(io, json, place, options)),
     )
+  wiring.details(
+    list,
+    'NEW is the amount of data that the backup added. TOTAL is the amount that a restore writes. For a partial backup, BEHIND names the partitions that are out of date.',
+  )
   wiring.example(list, 'millrace backup list /mnt/backups/orders')
   const check = withPlace(backup.command('verify'))
     .description('verify the checksums of all backups in a repository')
@@ -173,6 +177,10 @@ export function backupCommands(program: Command, wiring: Wiring): void {
     .action((place: string, options: PlaceOptions & { readonly quick?: boolean }) =>
       wiring.local(check, (io, json) => backupVerify(io, json, place, options)),
     )
+  wiring.details(
+    check,
+    'Exits with code 1 if a backup is corrupt, and with code 3 if the repository has no backups.',
+  )
   wiring.example(check, 'millrace backup verify /mnt/backups/orders')
   backupRestoreCommand(backup, wiring)
   const prune = withKeepOptions(withPlace(backup.command('prune')))

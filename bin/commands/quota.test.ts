@@ -20,7 +20,7 @@ describe('millrace quota', () => {
     await say('set producer_byte_rate=500 consumer_byte_rate=7000 --default client-id')
     await say('set connection_creation_rate=5 --name ip=127.0.0.9')
     expect((await say('list')).lines).toEqual([
-      'CLIENTS              QUOTA                       VALUE',
+      'ENTITY               QUOTA                       VALUE',
       'client-id loader     producer_byte_rate        1000000',
       'client-id loader     request_percentage             50',
       'client-id (default)  producer_byte_rate            500',
@@ -28,7 +28,7 @@ describe('millrace quota', () => {
       'ip 127.0.0.9         connection_creation_rate        5',
     ])
     expect((await say('describe --name client-id=loader')).lines).toEqual([
-      'QUOTA                 VALUE  FROM',
+      'QUOTA                 VALUE  SOURCE',
       'producer_byte_rate  1000000  client-id loader',
       'request_percentage       50  client-id loader',
       'consumer_byte_rate     7000  client-id (default)',
@@ -70,22 +70,30 @@ describe('millrace quota', () => {
   })
 
   it.each([
-    ['set producer_byte_rate=5', 2, '--name or --default says whose quotas they are'],
+    ['set producer_byte_rate=5', 2, 'specify which clients the quota applies to with --name or --default'],
     ['set producer_byte_rate --name user=u', 2, 'QUOTA=NUMBER'],
-    ['set producer_byte_rate=5MB --name user=u', 2, "a number without a unit, or none; not '5MB'"],
-    ['set connection_creation_rate=5 --name user=u', 2, 'one of addresses (--name ip=ADDRESS)'],
+    [
+      'set producer_byte_rate=5MB --name user=u',
+      2,
+      "'5MB' for producer_byte_rate: expected a number without a unit, or none",
+    ],
+    ['set connection_creation_rate=5 --name user=u', 2, 'applies to addresses (use --name ip=ADDRESS)'],
     ['set producer_byte_rate=5 --name group=g', 2, 'user, client-id or ip'],
-    ['set nope=5 --name user=u', 2, 'nope is no quota of clients: there are producer_byte_rate, '],
+    [
+      'set nope=5 --name user=u',
+      2,
+      'nope is not a valid quota for clients: expected one of producer_byte_rate, ',
+    ],
     [
       'set request_percentage=5 --cluster --name user=u',
       2,
-      'no quota of the whole cluster: those are producer_',
+      'cannot be set cluster-wide; --cluster supports only producer_',
     ],
-    ['set producer_byte_rate=5 --name ip=127.0.0.1', 2, 'it is one of clients (--name client-id=ID'],
-    ['set nope=5 --name ip=127.0.0.1', 2, 'of addresses: there are connection_creation_rate'],
+    ['set producer_byte_rate=5 --name ip=127.0.0.1', 2, 'applies to clients (use --name client-id=ID'],
+    ['set nope=5 --name ip=127.0.0.1', 2, 'for addresses: expected one of connection_creation_rate'],
     ['set producer_byte_rate=0 --name user=u', 1, 'must be greater than 0'],
-    ['set producer_byte_rate=5 --name user=u --default user', 2, 'user is there twice'],
-    ['set producer_byte_rate=5 --name user=u --name user=v', 2, 'user is there twice'],
+    ['set producer_byte_rate=5 --name user=u --default user', 2, 'user was specified twice'],
+    ['set producer_byte_rate=5 --name user=u --name user=v', 2, 'user was specified twice'],
   ])('refuses %s', async (words, exitCode, message) => {
     const before = (await say('list --json')).lines
     const said = await say(words)

@@ -252,6 +252,11 @@ export function quotaCommands(program: Command, wiring: Wiring): void {
         return quotaSet(session, pairs, { ...options, name })
       }),
     )
+  wiring.details(
+    set,
+    'Quotas for users and client IDs: producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate. Quota for IP addresses: connection_creation_rate.',
+    'The change is atomic: if one quota is invalid, none is applied.',
+  )
   wiring.example(
     set,
     'millrace quota set producer_byte_rate=1000000 --name client-id=loader',

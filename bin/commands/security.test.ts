@@ -53,7 +53,7 @@ it('init leaves alone what is there, and makes what is missing', async () => {
   await say('security', 'init', '--dir', dir, '--host', 'a.example')
   const before = contentsOf(dir)
   expect((await say('security', 'init', '--dir', dir, '--host', 'a.example')).notes).toBe(
-    'all of it is there already',
+    'all certificates and config files already exist; nothing was changed',
   )
   rmSync(join(dir, 'broker.pem'))
   rmSync(join(dir, 'kcat.conf'))
@@ -62,7 +62,7 @@ it('init leaves alone what is there, and makes what is missing', async () => {
   expect(after).toEqual({ ...before, 'broker.pem': expect.not.stringContaining(before['broker.pem']!) })
   expect(await say('security', 'init', '--dir', dir, '--host', 'b.example')).toMatchObject({
     exitCode: 1,
-    notes: expect.stringContaining('broker.pem is not for b.example: remove it'),
+    notes: expect.stringContaining('broker.pem is not valid for b.example; delete it'),
   })
 })
 
@@ -76,7 +76,7 @@ it('init names a file that was left half written, and writes nothing', async () 
     const before = contentsOf(dir)
     expect(await say('security', 'init', '--dir', dir)).toMatchObject({
       exitCode: 1,
-      notes: expect.stringContaining(`${join(dir, name)} cannot be read as a `),
+      notes: expect.stringContaining(`${join(dir, name)} is not a valid PEM `),
     })
     expect(contentsOf(dir)).toEqual(before)
     writeFileSync(join(dir, name), whole)
@@ -171,22 +171,24 @@ it('doctor tells what strangers could use or read of a broker', async () => {
       ({ verdict, what }) => `${verdict} ${what}`,
     )
   }
-  expect(told({})).toEqual(['ok nothing is open to strangers'])
+  expect(told({})).toEqual(['ok no insecure settings found'])
   expect(told({ 'authorizer.class.name': '' })).toEqual([
-    expect.stringMatching(/^advice every user may do everything/),
+    expect.stringMatching(/^advice authorization is disabled/),
   ])
   const map = 'listener.security.protocol.map'
   expect(told({ [map]: 'SASL_SSL:PLAINTEXT,PEER:SSL', 'http.records.remote': 'true' })).toEqual([
-    expect.stringMatching(/^bites SASL_SSL is open to other machines/),
-    expect.stringMatching(/^advice HTTP is open to other machines/),
+    expect.stringMatching(/^bites listener SASL_SSL accepts remote connections without authentication/),
+    expect.stringMatching(/^advice listener HTTP accepts remote connections without authentication/),
   ])
   expect(told({ [map]: 'SASL_SSL:SASL_PLAINTEXT,PEER:SSL' })).toEqual([
-    expect.stringMatching(/^advice SASL_SSL is not encrypted/),
+    expect.stringMatching(/^advice listener SASL_SSL is not encrypted/),
   ])
   expect(told({}, Date.now() + 780 * DAY_MS)).toEqual([
-    expect.stringMatching(/^advice the certificate in .*broker.pem ends in (19|20) days/),
+    expect.stringMatching(/^advice the TLS certificate in .*broker.pem expires in (19|20) days/),
   ])
-  expect(told({}, Date.now() + 900 * DAY_MS)).toEqual([expect.stringMatching(/^bites .* has ended/)])
+  expect(told({}, Date.now() + 900 * DAY_MS)).toEqual([expect.stringMatching(/^bites .* has expired/)])
   chmodSync(file, 0o644)
-  expect(told({})).toEqual([expect.stringMatching(/^advice others can read .*broker.properties/)])
+  expect(told({})).toEqual([
+    expect.stringMatching(/^advice .*broker.properties contains secrets and is accessible to other users/),
+  ])
 })

@@ -48,7 +48,7 @@ it('a token lets its owner in until it is ended, and is renewed by others', asyn
     `token ${token} is no longer valid`,
   ])
   expect((await say('topic list', token, password, true)).exitCode).not.toBe(0)
-  expect((await say('token list', 'alice', 'a')).notes).toEqual(['no tokens'])
+  expect((await say('token list', 'alice', 'a')).notes).toEqual(['no delegation tokens'])
   expect((await say(`token renew ${token}`, 'alice', 'a')).exitCode).not.toBe(0)
 })
 
@@ -60,6 +60,6 @@ it('says what is wrong', async () => {
     { token: string; password: string },
   ]
   expect((await say('token create', token, password, true)).notes).toEqual([
-    'error: cannot make a token: tokens are for who has logged in, and not by a token: log in by a password or a certificate (DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)',
+    'error: cannot make a token: delegation token requests are not allowed on anonymous or token-authenticated connections: authenticate with a password or a certificate (DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)',
   ])
 })

@@ -35,10 +35,10 @@ it('tells what stays of a deleted user, and the commands that remove it', async 
   const [first, ...remains] = deleted.notes
   expect([deleted.exitCode, first]).toEqual([0, 'deleted user bob'])
   expect(remains.sort()).toEqual([
-    'quotas stay for a later bob; to remove: millrace quota set producer_byte_rate=none --name user=bob --default client-id',
-    'quotas stay for a later bob; to remove: millrace quota set producer_byte_rate=none request_percentage=none --name user=bob',
-    'rules stay for a later bob; to remove: millrace acl remove User:bob',
-    'the role reader stays for a later bob; to remove: millrace role revoke reader bob',
+    'leftover quotas would apply to a new user named bob; to remove: millrace quota set producer_byte_rate=none --name user=bob --default client-id',
+    'leftover quotas would apply to a new user named bob; to remove: millrace quota set producer_byte_rate=none request_percentage=none --name user=bob',
+    'leftover ACLs would apply to a new user named bob; to remove: millrace acl remove User:bob',
+    'leftover role reader would apply to a new user named bob; to remove: millrace role revoke reader bob',
   ])
   for (const line of remains) expect((await say(line.replace(/^.*: millrace /, ''))).exitCode).toBe(0)
   await say('user add bob')
@@ -50,7 +50,7 @@ it('tells of rules for what Kafka does not know, and of names that a shell would
   await say("acl add 'User:car ol' --allow write --limit default")
   expect((await say("user delete 'car ol'")).notes).toEqual([
     'deleted user car ol',
-    "rules stay for a later car ol; to remove: millrace acl remove 'User:car ol'",
+    "leftover ACLs would apply to a new user named car ol; to remove: millrace acl remove 'User:car ol'",
   ])
 })
 
@@ -61,8 +61,10 @@ it('says so where it cannot look for all of it', async () => {
   expect([exitCode, ...notes]).toEqual([
     0,
     'deleted user dave',
-    'rules stay for a later dave; to remove: millrace acl remove User:dave',
-    expect.stringMatching(/^there may be more that stays for a later dave, .*: no broker serves HTTP at/),
+    'leftover ACLs would apply to a new user named dave; to remove: millrace acl remove User:dave',
+    expect.stringMatching(
+      /^could not check for leftover .* of deleted user dave: cannot reach the broker's HTTP API at/,
+    ),
   ])
 })
 

@@ -21,7 +21,7 @@ describe('millrace user', () => {
     expect([added.exitCode, added.notes]).toEqual([0, ['added user bob']])
     await say('add alice', ['secret'])
     expect((await say('list')).lines).toEqual([
-      'USER   LOGS IN BY',
+      'USER   MECHANISMS',
       'alice  SCRAM-SHA-256, SCRAM-SHA-512',
       'bob    SCRAM-SHA-256, SCRAM-SHA-512',
     ])
@@ -34,7 +34,7 @@ describe('millrace user', () => {
     const wrong = await say('add carol', ['one', 'two'], true)
     expect([wrong.exitCode, wrong.notes]).toEqual([
       2,
-      ['Password: ', 'The same again: ', 'error: these are two different passwords: nothing is changed'],
+      ['Password: ', 'Confirm password: ', 'error: the passwords do not match; nothing was changed'],
     ])
     expect((await say('add carol --json', ['one', 'one'], true)).lines).toEqual([
       '{"user":"carol","added":true}',
@@ -51,7 +51,7 @@ describe('millrace user', () => {
     const missing = await say(`passwd dave --password-file ${directory}/none`)
     expect([missing.exitCode, missing.notes.join()]).toEqual([
       2,
-      expect.stringContaining('cannot read the password: ENOENT'),
+      expect.stringContaining('cannot read the password file: ENOENT'),
     ])
     await say('delete dave')
   })
@@ -59,13 +59,13 @@ describe('millrace user', () => {
   it('says what is wrong', async () => {
     await say('add erin', ['secret'])
     expect((await say('add erin', ['x'])).notes).toEqual([
-      'error: there is a user erin already: user passwd gives a new password',
+      "error: user erin already exists; use 'millrace user passwd' to change the password",
     ])
     const unknown = await say('passwd eric', ['x'])
     expect(unknown.exitCode).toBe(3)
     expect(unknown.notes.join()).toContain('did you mean erin?')
     expect((await say('delete nobody erin')).exitCode).toBe(3)
-    expect((await say('add frank', ['\n'])).notes).toEqual(['error: the password is empty'])
+    expect((await say('add frank', ['\n'])).notes).toEqual(['error: the password must not be empty'])
     expect((await say('list')).notes).toEqual(['no users'])
   })
 })
@@ -99,7 +99,7 @@ describe('millrace user --files', () => {
     const refused = await admin(`user add carol --files ${directory}`)
     expect([refused.exitCode, refused.notes.join()]).toEqual([
       1,
-      expect.stringContaining('kcat.conf is there already, and is not written over'),
+      expect.stringContaining('kcat.conf already exists and will not be overwritten'),
     ])
     expect(readdirSync(directory)).toEqual(['kcat.conf'])
     expect((await admin('user list')).out).not.toContain('carol')
@@ -118,7 +118,7 @@ describe('millrace user --files', () => {
 
   it.each([
     ['user add erin --files DIR --password-file p', 'cannot be used with option'],
-    ["user add 'er in' --files DIR", 'takes names of letters'],
+    ["user add 'er in' --files DIR", 'a name can contain only letters'],
   ])('%s is refused', async (words, text) => {
     const directory = join(testDirectory(), 'none')
     const refused = await admin(words.replaceAll('DIR', directory))
@@ -133,7 +133,7 @@ describe('millrace user --files', () => {
       const refused = await sayTo(open.port, `user add erin --files ${join(testDirectory(), 'erin')}`)
       expect([refused.exitCode, refused.notes.join()]).toEqual([
         2,
-        expect.stringContaining('--files needs --command-config with security.protocol=SASL_SSL'),
+        expect.stringContaining('--files requires a --command-config file with security.protocol=SASL_SSL'),
       ])
     } finally {
       await open.stop()

@@ -319,7 +319,7 @@ describe('a backup', () => {
     const backups = new MemoryBackups()
     await backups.take(source)
     const other = await someLogs()
-    await expect(backups.take(other.source)).rejects.toThrow(/give each cluster a place of its own/)
+    await expect(backups.take(other.source)).rejects.toThrow(/use a separate repository for each cluster/)
   })
 
   it('that was broken off leaves nothing that counts, and what it wrote is deleted', async () => {
@@ -355,7 +355,7 @@ describe('a backup', () => {
     const partitions = backup.partitions.map((partition) => ({ ...partition, since: 1 }))
     await backups.repository.commit({ ...backup, sequence: 3, partitions })
     expect((await verify(backups.repository, false)).faults).toEqual([
-      'backup 3 has records of t [0] twice, or out of order: from 0 on',
+      'backup 3 has duplicate or out-of-order records in t [0] from offset 0',
     ])
   })
 
@@ -374,7 +374,7 @@ describe('a backup', () => {
     append(first)
     await first.flushAll()
     await backups.store.delete(`packs/${packs[0]!.name}`)
-    await expect(backups.take(source)).rejects.toThrow('begin at another place')
+    await expect(backups.take(source)).rejects.toThrow('back up to a new repository')
     expect(await backups.store.list('packs/')).toEqual([])
   })
 
@@ -388,7 +388,7 @@ describe('a backup', () => {
     await file.write([Buffer.from('x')], 70)
     expect((await verify(backups.repository, true)).faults).toEqual([])
     expect((await verify(backups.repository, false)).faults).toEqual([
-      expect.stringContaining('another digest'),
+      expect.stringContaining('checksum mismatch'),
     ])
     await fileSystem.unlink(path)
     expect((await verify(backups.repository, true)).faults).toEqual([`${path} is missing`])

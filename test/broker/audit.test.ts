@@ -153,7 +153,7 @@ it('API keys that are made and revoked are noted, and not what they are', async 
   const { id, key } = (await made.json()) as { id: string; key: string }
   await fetch(`${broker.httpUrl}/v1/api-keys/${id}`, { method: 'DELETE', headers })
   const events = await audited(await logIn('admin'), 3)
-  const names = [`${id} of alice`]
+  const names = [`${id} (owner alice)`]
   expect(events.filter((event) => (event as { event: string }).event === 'change')).toMatchObject([
     { user: 'alice', api: 'createApiKey', names, allowed: true },
     { user: 'alice', api: 'revokeApiKey', names, allowed: true },

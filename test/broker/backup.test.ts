@@ -71,11 +71,13 @@ it('a cluster of three is copied while it runs, and one broker made of that', as
   ])
   const between = new Date().toISOString()
   await write('second', 1)
-  expect((await say(`create ${place} ${http()}`)).notes).toEqual([expect.stringContaining('backup 2 of ')])
+  expect((await say(`create ${place} ${http()}`)).notes).toEqual([
+    expect.stringContaining('created backup 2 at '),
+  ])
   expect(jsonOf(await say(`list ${place} --json`))).toHaveLength(2)
   expect(await say(`verify ${place}`)).toMatchObject({
     exitCode: 0,
-    notes: [expect.stringContaining('all as written')],
+    notes: [expect.stringContaining(': no errors')],
   })
 
   const data = `${testDirectory()}/data`
@@ -113,7 +115,9 @@ it('a schedule goes on when no broker was there for a while, and says how old th
   const running = run([...words.split(' '), '--bootstrap', `127.0.0.1:${broker.port}`], io)
   const count = (pattern: RegExp) => io.notes.filter((note) => pattern.test(note)).length
   await until(() => count(/^backup \d+ of/) >= 2)
-  await broker.restartInPlace(() => until(() => count(/^no backup: .*; the last good one is .* old$/) >= 1))
+  await broker.restartInPlace(() =>
+    until(() => count(/^backup failed and will be retried: .*; the last successful backup is .* old$/) >= 1),
+  )
   const before = count(/^backup \d+ of/)
   await until(() => count(/^backup \d+ of/) > before)
   io.interrupt()
@@ -125,7 +129,7 @@ it('a schedule goes on when no broker was there for a while, and says how old th
 it('a place without a backup is not called whole', async () => {
   const place = `${testDirectory()}/not-mounted`
   for (const words of [`verify ${place}`, `verify ${place} --quick`])
-    expect(await say(words)).toMatchObject({ exitCode: 3, notes: [`error: there is no backup at ${place}`] })
+    expect(await say(words)).toMatchObject({ exitCode: 3, notes: [`error: no backup found in ${place}`] })
 })
 
 it('a schedule ends at once for what no waiting heals', async () => {
@@ -135,7 +139,7 @@ it('a schedule ends at once for what no waiting heals', async () => {
   const said = await sayTo(other.port, `backup schedule ${place} --http ${new URL(other.httpUrl).host}`)
   expect(said).toMatchObject({
     exitCode: 2,
-    notes: [expect.stringContaining('give each cluster a place of its own')],
+    notes: [expect.stringContaining('use a separate repository for each cluster')],
   })
   await other.stop()
 }, 30_000)
@@ -176,7 +180,9 @@ it('a partition without a leader keeps a backup from being taken only until it m
   await all[2]!.stop()
   const refused = await sayHere(`create ${place}`)
   expect(refused).toMatchObject({ exitCode: 1 })
-  expect(refused.notes.join()).toMatch(new RegExp(`without a leader: single:${led};.*--partial backs up`))
+  expect(refused.notes.join()).toMatch(
+    new RegExp(`without a leader: single:${led};.*use --partial to back up`),
+  )
   const taken = await sayHere(`create ${place} --partial --json`)
   expect(jsonOf(taken)).toMatchObject([{ backup: 2, behindPartitions: 1, behind: [`single:${led}`] }])
   const named = [expect.stringMatching(new RegExp(`^backup 2 IS PARTIAL.* single:${led}$`))]

@@ -105,7 +105,7 @@ it('brokers find each other over TLS, and no stranger gets in', async () => {
     await closed
   }
   expect(first!.lines.join('\n')).toMatch(
-    /without TLS on a port with TLS.*listener=PEER[\s\S]*handshake has failed.*listener=PEER/,
+    /plaintext to a TLS listener.*listener=PEER[\s\S]*handshake failed.*listener=PEER/,
   )
 })
 
@@ -188,7 +188,10 @@ it('a listener is not given a certificate that it cannot use', async () => {
   for (const [path, why] of [
     ['/nowhere/a.pem', `${name}: there is no file /nowhere/a.pem`],
     [file('certificate.pem', certificate), 'no key can be read there'],
-    [file('other.pem', material.alice.key + certificate), 'the key is not that of the first certificate'],
+    [
+      file('other.pem', material.alice.key + certificate),
+      'the private key does not match the first certificate',
+    ],
     [file('broken.p12', '0broken'), `${name}: `],
   ] as const) {
     for (const validateOnly of [true, false])

@@ -39,7 +39,7 @@ function here(text: string): string {
     )
     .replaceAll('broker.example', 'localhost')
     .replaceAll('/etc/billing', ofBilling)
-    .replace(/(?<=--files |cd )billing/g, ofBilling)
+    .replace(/(?<=--files |--command-config |cd )billing/g, ofBilling)
     .replaceAll('millrace-security', directory)
     .replaceAll('…', passwordOfBilling)
 }
@@ -77,7 +77,7 @@ async function answerTo(command: string): Promise<string> {
 /** The kinds of lines in an answer: what is in them depends on the time and on chance. */
 function kindsOf(lines: readonly string[]): Set<string> {
   const kindOf = (line: string): string =>
-    /^20\S+Z {2}(?:allowed|refused) {2}\S+@\S+ {2}\S/.test(line) ? 'event' : line.split(' ', 1)[0]!
+    /^20\S+Z {2}(?:allowed|denied ) {2}\S+@\S+ {2}\S/.test(line) ? 'event' : line.split(' ', 1)[0]!
   return new Set(lines.filter((line) => line !== '').map(kindOf))
 }
 
@@ -94,9 +94,10 @@ it.skipIf(programs.some(({ missing }) => missing))(
       if (answer.some((line) => line !== '')) expect(kindsOf(told.split('\n'))).toEqual(kindsOf(answer))
     }
 
-    const [, clients] = /^## Clients\n(.*?)^## /ms.exec(page)!
-    const [java, librdkafka, lines] = Array.from(clients!.matchAll(/(?:^ {4}.*\n)+/gm), ([block]) =>
-      here(block).replace(/^ {4}/gm, ''),
+    const [, clients] = /^## Configure clients\n(.*?)^## /ms.exec(page)!
+    const [java, librdkafka, lines] = Array.from(
+      clients!.matchAll(/^```(?:properties|sh)\n(.*?)^```/gms),
+      ([, block]) => here(block!),
     )
     for (const [name, settings] of Object.entries({ java, librdkafka })) {
       writeFileSync(join(directory, name), settings!)

@@ -156,7 +156,7 @@ describe('a restored cluster', () => {
       if (outcome === disk) continue
       expect(outcome).toMatchObject({
         fault: 'no-space',
-        message: expect.stringContaining('too little room'),
+        message: expect.stringContaining('not enough disk space'),
       })
       disk.onOperation = null
       if ((await disk.stat('/data/meta.properties')) !== null)

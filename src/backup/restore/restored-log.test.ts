@@ -78,8 +78,8 @@ it('a log that may have had more goes on far behind it, and with nothing of tran
 
 it('what can be no part of the log is refused', async () => {
   await expect(restored(0, 2, [batch(0, 2), batch(1, 1)])).rejects.toThrow(/out of order/)
-  await expect(restored(0, 1, [batch(0, 2, 3)])).rejects.toThrow(/ends at 3, not at 1/)
+  await expect(restored(0, 1, [batch(0, 2, 3)])).rejects.toThrow(/ends at offset 3 instead of 1/)
   const broken = batch(0, 1)
   broken[broken.length - 1]! ^= 1
-  await expect(restored(0, 1, [broken])).rejects.toThrow(/a batch is damaged/)
+  await expect(restored(0, 1, [broken])).rejects.toThrow(/a record batch is invalid/)
 })

@@ -67,7 +67,7 @@ export class S3Lease implements StoreLock {
       if (present === null) continue
       if (seen.version !== present.version)
         seen = { version: present.version, sinceMs: environment.monotonicMs() }
-      const message = `${object.url}: locked by ${present.holder}`
+      const message = `${object.url}: in use by ${present.holder}`
       if (environment.monotonicMs() >= endMs) throw new StoreError('locked', message)
       waits(message)
       await new Promise<void>((resolve) => environment.setTimer(LOOK_MS, resolve))

@@ -52,8 +52,8 @@ describe('the audit log', () => {
     expect(events.filter(({ operation }) => operation === 'alter')).toHaveLength(25)
     const reads = events.filter(({ operation }) => operation === 'read')
     expect(reads).toMatchObject([
-      { user: 'alice', host: '10.0.0.1', broker: 1, name: 'topic-9', every: 10 },
-      { name: 'topic-19', every: 10 },
+      { user: 'alice', host: '10.0.0.1', broker: 1, name: 'topic-9', sample_rate: 10 },
+      { name: 'topic-19', sample_rate: 10 },
     ])
   })
 
@@ -62,7 +62,7 @@ describe('the audit log', () => {
     await pass(100)
     expect(written()).toMatchObject([{ name: 'secret', allowed: false }])
     await pass(61_000)
-    expect(written().slice(1)).toMatchObject([{ name: 'secret', allowed: false, times: 999 }])
+    expect(written().slice(1)).toMatchObject([{ name: 'secret', allowed: false, repeats: 999 }])
   })
 
   it('has room for what others are refused, however many names one client tries', async () => {
@@ -116,7 +116,7 @@ describe('the audit log', () => {
     audit.decided(ALICE, 'create', 'topic', 'one', true)
     for (let count = 0; count < 3; count++) audit.decided(ALICE, 'read', 'topic', 'two', false)
     await audit.close()
-    expect(written()).toMatchObject([{ name: 'one' }, { name: 'two' }, { name: 'two', times: 2 }])
+    expect(written()).toMatchObject([{ name: 'one' }, { name: 'two' }, { name: 'two', repeats: 2 }])
     expect(environment.pendingTimers).toBe(0)
   })
 })

@@ -50,7 +50,7 @@ it('a key set is the whole answer of its server, and nothing but that', async ()
   const waiting = read('/silent')
   await isSilent
   environment.advance(5_000)
-  await expect(waiting).rejects.toThrow('no answer')
+  await expect(waiting).rejects.toThrow('did not respond')
   expect(asked).toEqual(['/keys', '/moved', '/large', '/cut', '/silent'])
   expect(environment.pendingTimers).toBe(0)
   server.closeAllConnections()

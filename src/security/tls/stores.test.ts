@@ -30,7 +30,7 @@ it('a key that is encrypted is read by its password', async () => {
   expect(chain[0]!.subject).toContain('CN=server')
   await expect(reading({ 'ssl.keystore.location': location })).rejects.toThrow('ssl.key.password is not set')
   const wrong = reading({ 'ssl.keystore.location': location, 'ssl.key.password': 'Secret' })
-  await expect(wrong).rejects.toThrow('ssl.key.password is another one')
+  await expect(wrong).rejects.toThrow('ssl.key.password is wrong')
 })
 
 it('a store of Java is refused with the commands that convert it', async () => {
@@ -42,22 +42,24 @@ it('a store of Java is refused with the commands that convert it', async () => {
 
 it('what never ends, or is no file, is not read', async () => {
   for (const location of ['/dev/zero', directory])
-    await expect(reading({ 'ssl.keystore.location': location })).rejects.toThrow('is not a file of at most')
+    await expect(reading({ 'ssl.keystore.location': location })).rejects.toThrow(
+      'must be a regular file of at most',
+    )
 })
 
 it.each([
-  [{}, 'ssl.keystore.location: a listener with TLS needs'],
-  [{ 'ssl.keystore.location': '/nowhere/at/all' }, 'ssl.keystore.location: there is no file /nowhere/at/all'],
-  [{ 'ssl.keystore.key': 'x' }, 'ssl.keystore.certificate.chain, its certificate, is not set'],
+  [{}, 'ssl.keystore.location: not set, but a TLS listener requires'],
+  [{ 'ssl.keystore.location': '/nowhere/at/all' }, 'ssl.keystore.location: file not found: /nowhere/at/all'],
+  [{ 'ssl.keystore.key': 'x' }, 'certificate is missing; set ssl.keystore.certificate.chain'],
 ])('%o is refused: %s', async (values, message) => {
   await expect(reading(values)).rejects.toThrow(message)
 })
 
 it.each([
-  [{ 'ssl.client.auth': 'required' }, 'ssl.client.auth: it needs ssl.truststore.location'],
-  [{ 'ssl.enabled.protocols': ['TLSv1.1'] }, 'TLSv1.1 is not among TLSv1.2, TLSv1.3'],
-  [{ 'ssl.cipher.suites': ['TLS_FOO'] }, 'ssl.cipher.suites: TLS_FOO is not known here'],
-  [{ 'ssl.truststore.certificates': 'nothing' }, 'ssl.truststore.certificates: there is no certificate'],
+  [{ 'ssl.client.auth': 'required' }, 'ssl.client.auth: set ssl.truststore.location'],
+  [{ 'ssl.enabled.protocols': ['TLSv1.1'] }, 'TLSv1.1 is not supported; use TLSv1.2 or TLSv1.3'],
+  [{ 'ssl.cipher.suites': ['TLS_FOO'] }, 'ssl.cipher.suites: unsupported cipher suite TLS_FOO'],
+  [{ 'ssl.truststore.certificates': 'nothing' }, 'ssl.truststore.certificates: no certificate found'],
 ])('a listener with a certificate and %o is refused: %s', async (values, message) => {
   await expect(reading({ ...inlineStore(material.server), ...values })).rejects.toThrow(message)
 })

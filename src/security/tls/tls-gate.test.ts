@@ -110,9 +110,7 @@ it.each(['requested', 'required'])(
     await closed(socket)
     await until(() => clients.length === 1)
     expect(clients).toEqual([null])
-    expect(lines).toEqual([
-      expect.stringMatching(/^WARN the certificate of a client is refused: closing.* reason=/),
-    ])
+    expect(lines).toEqual([expect.stringMatching(/^WARN rejected a client certificate; closed.* reason=/)])
     expect(lines[0]).toContain(` client=127.0.0.1:${port} `)
   },
 )
@@ -139,9 +137,7 @@ it('says in its log that a client lacks the certificate of the authority', async
   client.write(await firstWords())
   client.once('data', () => client.write(UNKNOWN_CA))
   await until(() => clients.length === 1)
-  expect(lines).toEqual([
-    expect.stringContaining('the client does not trust the certificate of this listener'),
-  ])
+  expect(lines).toEqual([expect.stringContaining("the client does not trust this listener's certificate")])
 })
 
 it('resumes a session, with the user', async () => {
@@ -168,7 +164,7 @@ it('says that a client without TLS is in the wrong place', async () => {
   await until(() => clients.length === 2)
   expect(clients).toEqual([null, null])
   const told = expect.stringMatching(
-    /^WARN a client without TLS on a port with TLS: closing the connection client=/,
+    /^WARN client sent plaintext to a TLS listener; closed the connection client=/,
   )
   expect(lines).toEqual([told, told])
 })
@@ -183,7 +179,7 @@ it('waits 10 s for a handshake', async () => {
   environment.advance(1)
   await once(socket, 'close')
   await until(() => clients.length === 1)
-  expect(lines).toEqual([expect.stringContaining('does not finish its TLS handshake')])
+  expect(lines).toEqual([expect.stringContaining('TLS handshake timed out')])
 })
 
 it('lets clients in however many say nothing: the one that came first makes room', async () => {
@@ -211,13 +207,13 @@ it('takes up certificates when their files change, whole pairs only, and keeps c
   await store({ certificate: renewed.certificate, key: material.server.key })
   expect(await gate.reload()).toBe(false)
   expect(await gate.reload()).toBe(false)
-  expect(lines).toEqual([expect.stringContaining('the old ones stay')])
+  expect(lines).toEqual([expect.stringContaining('still using the previous ones')])
   expect((await dial()).getPeerCertificate().subject.CN).toBe('server')
 
   await store(renewed)
   environment.advance(10_000)
   await until(() => lines.length === 2)
-  expect(lines[1]).toContain('new certificates are in use')
+  expect(lines[1]).toContain('reloaded TLS certificates')
   expect((await dial()).getPeerCertificate().subject.CN).toBe('renewed')
   before.write('still here')
   expect(await wordsOf(before)).toBe('still here')
@@ -228,10 +224,12 @@ it('starts with the certificates of its settings where those are gone that it wa
   const fallback = tlsOptions(inlineStore(material.server))
   const options = tlsOptions({ 'ssl.keystore.location': '/nowhere/at/all' })
   const around = { name: 'SSL', options, environment: new ManualEnvironment(), logger }
-  await expect(TlsGate.open(around)).rejects.toThrow('there is no file')
+  await expect(TlsGate.open(around)).rejects.toThrow('file not found')
   const gate = await TlsGate.open({ ...around, fallback })
   expect(gate.endsMs).not.toBeNull()
-  expect(lines).toEqual([expect.stringMatching(/^ERROR certificates that the listener was given/)])
+  expect(lines).toEqual([
+    expect.stringMatching(/^ERROR failed to load the dynamically configured TLS certificates/),
+  ])
   gate.close()
 })
 
@@ -252,9 +250,9 @@ it('warns once a day of a certificate that ends within 30 days', async () => {
   }
   expect(await linesAt(31)).toEqual([])
   expect(await linesAt(29.5)).toEqual([
-    'WARN the certificate ends soon listener=SSL days=29 subject=O=test,CN=short ends="Jan  1 00:00:00 2027 GMT"',
+    'WARN TLS certificate expires soon listener=SSL daysLeft=29 subject=O=test,CN=short expires="Jan  1 00:00:00 2027 GMT"',
   ])
-  expect(await linesAt(-1)).toEqual([expect.stringMatching(/^ERROR the certificate has ended/)])
+  expect(await linesAt(-1)).toEqual([expect.stringMatching(/^ERROR TLS certificate has expired/)])
 })
 
 it('takes nobody for a broker at the other end whom it would not let in as one', async () => {
@@ -265,7 +263,7 @@ it('takes nobody for a broker at the other end whom it would not let in as one',
   // The server itself shows a certificate that its own rules do not fit.
   const socket = gate.dial({ port, host: '127.0.0.1' })
   const [error] = await once(socket, 'error')
-  expect(String(error)).toContain('no rule of ssl.principal.mapping.rules fits its certificate')
+  expect(String(error)).toContain('matches no rule in ssl.principal.mapping.rules')
   await until(() => clients.length === 1)
   expect(clients).toEqual([null])
 })

@@ -123,7 +123,7 @@ export async function runDrill(
         ? await disturbed(words, { cluster, random, backupMs, log })
         : await millrace(...words)
       if (!isDisturbed) backupMs = performance.now() - beganMs
-      const { takenAt } = JSON.parse(said) as { readonly takenAt: string }
+      const { createdAt: takenAt } = JSON.parse(said) as { readonly createdAt: string }
       taken.push({ takenAt, before })
       log?.(`backup ${taken.length} of ${rounds}: ${said.trim()}`)
     }
