@@ -13,6 +13,6 @@ await broker.stop()
 const text = `${JSON.stringify(document, null, 2)}\n`
 const present = existsSync(PATH) ? readFileSync(PATH, 'utf8') : ''
 if (present !== text && process.argv.includes('--check')) {
-  console.error(`${PATH} is not what a broker serves. Run \`npm run generate\`.`)
+  console.error(`${PATH} is out of date. Run \`npm run generate\`.`)
   process.exitCode = 1
 } else if (present !== text) writeFileSync(PATH, text)

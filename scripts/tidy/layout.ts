@@ -151,7 +151,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'bin/', mayImport: ['src/'] },
   { folder: 'test/', mayImport: ['src/', 'bin/', 'scripts/', 'bench/peers/'] },
   { folder: 'bench/', mayImport: ['src/', 'test/support/'] },
-  { folder: 'scripts/', mayImport: ['src/', 'test/support/'] },
+  { folder: 'scripts/', mayImport: ['src/', 'bin/', 'test/support/'] },
 ]
 
 export function isTest(path: string): boolean {
@@ -285,6 +285,7 @@ export const EDGES: readonly Edge[] = [
     files: ['src/base/http-events.ts', 'src/base/http-route.ts', 'src/gateway/http/permission.ts'],
     modules: ['node:stream'],
   },
+  { files: ['src/gateway/http/api-reference.ts'], modules: ['node:fs/promises', 'node:module'] },
   {
     files: ['src/gateway/http/profiler.ts'],
     modules: ['node:inspector', 'node:stream', 'node:v8'],
@@ -304,8 +305,9 @@ export const EDGES: readonly Edge[] = [
   },
   {
     files: ['src/storage/files/node-file-system.ts'],
-    modules: ['node:fs', 'node:module', 'node:path'],
+    modules: ['node:fs', 'node:path'],
   },
+  { files: ['src/storage/files/flock.ts'], modules: ['node:module'] },
 ]
 
 /** The folders where a record costs nothing of its own. */

@@ -35,7 +35,8 @@ export function problemsOf<Name extends string>(
   }
 }
 
-const NOT_ALLOWED = { name: 'not-allowed', status: 403, title: 'You may not do this' }
+/** The problem type for a caller that lacks a permission. */
+export const NOT_ALLOWED: ProblemKind = { name: 'permission-denied', status: 403, title: 'Permission denied' }
 
 /** The answer for whoever lacks a right. */
 export function notAllowed(caller: Caller, right: Right): HttpAnswer {

@@ -45,6 +45,16 @@ export type JsonSchema = Readonly<Record<string, unknown>> & { readonly [DESCRIB
  */
 export const DESCRIBED_AS = Symbol('described as')
 
+/** One example call for the API reference. A test validates each part against its schema. */
+interface HttpExample {
+  /** A value for every path parameter, and for any query parameter or header that the call needs. */
+  readonly parameters?: Readonly<Record<string, string | number | boolean>>
+  /** The request body. */
+  readonly request?: unknown
+  /** The body of the 2xx responses. A string if the media type is not JSON. */
+  readonly response?: unknown
+}
+
 /**
  * The shape of what a route takes and answers. All of it may be left out. A request that has not the shape is refused before the
  * route is asked, and the description of the API (`/openapi.json`) tells it.
@@ -52,10 +62,17 @@ export const DESCRIBED_AS = Symbol('described as')
 interface HttpShape {
   /** The name of the operation in clients that are made of the description, such as `listLimits`; one of the path if not said. */
   readonly operation?: string
-  /** The group of operations that it is one of there. */
+  /** The operation's OpenAPI tag. Default: `Broker`. Each tag is described in `gateway/http/openapi-tags.ts`. */
   readonly group?: string
-  /** The purpose of the route, in one line. */
+  /** A short imperative title without a final period, such as "List rate limits". */
   readonly summary?: string
+  /** What the operation does, in full sentences (Markdown). The required permission is appended automatically. */
+  readonly description?: string
+  /** Response descriptions by status. Default: the `description` of the schema in `answers`. */
+  readonly responses?: Readonly<Record<number, string>>
+  readonly example?: HttpExample
+  /** Leaves the route out of the OpenAPI document. For static assets. */
+  readonly isUnlisted?: boolean
   /** The parts of the path by name. */
   readonly parameters?: Readonly<Record<string, JsonSchema>>
   /** The query's values by name; any other name is refused then. A default is put in where a value is missing. */

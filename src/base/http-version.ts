@@ -2,10 +2,11 @@ import { type ProblemKind, problemOf } from './http-problem.ts'
 import { type HttpAnswer, type HttpRequest, jsonAnswer } from './http-route.ts'
 import { namesVersion, tagOf, type VersionCondition } from './version-condition.ts'
 
-const CHANGED: ProblemKind = {
-  name: 'changed-meanwhile',
+/** The problem type for a failed If-Match or If-None-Match condition. */
+export const CHANGED: ProblemKind = {
+  name: 'precondition-failed',
   status: 412,
-  title: 'It is not what the request takes it for',
+  title: 'Precondition failed',
 }
 
 /** The condition of a request, for the command that comes of it: a member `condition`, or nothing. */

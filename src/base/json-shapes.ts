@@ -20,22 +20,26 @@ export function exactObject(properties: Members, required?: readonly string[]): 
 /** The `next` of a page. */
 export const NEXT_PAGE: JsonSchema = {
   type: ['string', 'null'],
-  description: 'The `cursor` of the next page; null: this is the last.',
+  description: 'Pass this value as `cursor` to get the next page. Null on the last page.',
 }
 
 /** The place in a list at which a page begins. */
 export const CURSOR: JsonSchema = {
   type: 'string',
   default: '',
-  description: 'The `next` of the page before.',
+  description: 'The `next` value of the previous page. Omit it for the first page.',
 }
 
 /** The query of a list of things that have names, in pages. */
 export function pageQuery(things: string): Members {
   return {
-    prefix: { type: 'string', default: '', description: `Only ${things} whose names begin with this.` },
+    prefix: {
+      type: 'string',
+      default: '',
+      description: `Return only ${things} whose names start with this prefix.`,
+    },
     cursor: CURSOR,
-    limit: pageLimit(`The most ${things} of a page.`),
+    limit: pageLimit(`The maximum number of ${things} per page.`),
   }
 }
 

@@ -13,9 +13,11 @@ export function versionFault(
   version: string | number | null,
 ): string | null {
   if (match !== undefined && !namesVersion(match, version))
-    return version === null ? 'there is none' : `its ETag is ${tagOf(version)}: read it again`
+    return version === null
+      ? 'If-Match failed: the resource does not exist'
+      : `If-Match failed: the resource now has the ETag ${tagOf(version)}; read it again and retry`
   if (noneMatch !== undefined && namesVersion(noneMatch, version))
-    return `there is one already, whose ETag is ${tagOf(version!)}`
+    return `If-None-Match failed: the resource already exists, with the ETag ${tagOf(version!)}`
   return null
 }
 

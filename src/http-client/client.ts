@@ -1,4 +1,4 @@
-/** The client of a broker's HTTP listener, for Node and browsers: `import { createClient } from 'millrace/client'`. */
+/** A typed client for the Millrace HTTP API, for Node.js and browsers: `import { createClient } from 'millrace/client'`. */
 import createFetchClient, { type ClientOptions } from 'openapi-fetch'
 import type { Paths, Problem } from './generated/paths.ts'
 import type { HttpClient } from './http-client.ts'
@@ -9,14 +9,15 @@ export type { HttpClient } from './http-client.ts'
 export { type ClientTime, type LockInHand, type LockOptions, withLock } from './with-lock.ts'
 export { HttpProblemError }
 
-/** A user with its password, or a token: one of an identity provider, or an API key. A function is asked for it before each request. */
+/** Credentials: a username and password, or a bearer token (a JWT or an API key). A token function is called before each request. */
 type HttpLogin =
   | { readonly username: string; readonly password: string }
   | { readonly token: string | (() => string | Promise<string>) }
 
 /**
- * Makes a client of the broker at `baseUrl`; in a page that the broker has served '' is enough. `options`: who asks, headers for all
- * requests, another `fetch`, and whatever that takes.
+ * Creates a typed client for the HTTP API of the broker at `baseUrl`. Pass `''` in a page that the broker serves.
+ *
+ * `login` sets the credentials. All other options, such as `headers` and `fetch`, go to openapi-fetch.
  */
 export function createClient(
   baseUrl = 'http://127.0.0.1:9644',

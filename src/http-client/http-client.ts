@@ -6,10 +6,10 @@ type PathWith<Asked extends Method> = {
   [Path in keyof Paths]: Paths[Path] extends { readonly [Name in Asked]: object } ? Path : never
 }[keyof Paths]
 
-/** The answer to a request that was successful; all others are thrown. */
+/** The result of a successful request. Error responses are thrown as `HttpProblemError`. */
 interface Answered<Data> {
   readonly data: NonNullable<Data>
-  /** With the headers, such as ETag. */
+  /** The raw response, for headers such as ETag. */
   readonly response: Response
 }
 
@@ -18,13 +18,13 @@ type Operation<Path extends keyof Paths, Asked extends Method> = Extract<
   Record<string | number, unknown>
 >
 
-/** The parameters, body and options of a request. `parseAs`: how its answer is read. */
+/** The parameters, body and options of a request. `parseAs` selects how the response body is parsed. */
 type Init<Path extends keyof Paths, Asked extends Method, As extends ParseAs> = Omit<
   NonNullable<MaybeOptionalInit<Paths[Path], Asked>>,
   'parseAs'
 > & { readonly parseAs?: As }
 
-/** Asks one path. What must be said of it, its parameters and its body, the compiler knows. */
+/** Sends a request. The types of the parameters, body and response are inferred from the path. */
 type Call<Asked extends Method> = <Path extends PathWith<Asked>, As extends ParseAs = 'json'>(
   path: Path,
   ...init: undefined extends MaybeOptionalInit<Paths[Path], Asked>
@@ -32,7 +32,7 @@ type Call<Asked extends Method> = <Path extends PathWith<Asked>, As extends Pars
     : [init: Init<Path, Asked, As>]
 ) => Promise<Answered<FetchResponse<Operation<Path, Asked>, { parseAs: As }, `${string}/${string}`>['data']>>
 
-/** A client with a method for each of HTTP's. Each resolves to `data` and `response`, or rejects with an HttpProblemError. */
+/** A typed HTTP client. Each method resolves to `{ data, response }`, or rejects with an `HttpProblemError`. */
 export interface HttpClient {
   readonly GET: Call<'get'>
   readonly PUT: Call<'put'>

@@ -1,14 +1,14 @@
 import type { Problem } from './generated/paths.ts'
 
-/** The error of a request that a broker has not answered with success: a problem of RFC 9457, with all that it says. */
+/** Thrown for any response that is not 2xx. Carries the RFC 9457 problem details. */
 export class HttpProblemError extends Error {
   override readonly name = 'HttpProblemError'
-  /** The kind of problem, such as `urn:millrace:problem:not-found`. */
+  /** The problem type, such as `urn:millrace:problem:not-found`. */
   readonly type: string
   readonly title: string
   readonly status: number
   readonly detail: string
-  /** The whole problem: some have members of their own, such as `retry_after_ms` of a check that is refused. */
+  /** The full problem body, including extra fields such as `retry_after_ms` for a rejected rate limit check. */
   readonly problem: Problem
   readonly response: Response
 

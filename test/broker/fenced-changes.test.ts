@@ -34,7 +34,7 @@ function under(lock: string, token: number) {
   return { 'fence-lock': lock, 'fence-token': String(token) }
 }
 
-const OUT_OF_DATE = { status: 409, body: { type: 'urn:millrace:problem:fence-out-of-date' } }
+const OUT_OF_DATE = { status: 409, body: { type: 'urn:millrace:problem:fence-stale' } }
 const YEARLY = { pattern: '0 9 1 1 *', zone: 'UTC', target: { topic: 'jobs', value: 'hello' } }
 
 it('counters, schedules and limits are changed by who has the lock, and not by who had it', async () => {
@@ -71,7 +71,7 @@ it('the command line changes counters and schedules under a lock', async () => {
   const second = await acquired('desk')
   for (const words of changes)
     expect((await say(`${words} --lock desk --token ${first}`)).notes.join(), words).toContain(
-      `token ${first} of the lock desk is out of date: ${second} is the oldest that counts`,
+      `fencing token ${first} for lock desk is stale: the oldest valid token is ${second}`,
     )
   expect((await say('counter add desk sum --lock desk')).notes.join()).toContain('Fence-Token')
 })
@@ -81,11 +81,14 @@ it('a request that names half a lock, or changes what heeds none, is refused', a
   for (const headers of [{ 'fence-lock': 'a' }, { 'fence-token': '1' }, under('a b', 1), under('a', 0)])
     expect(await ask('POST', 'counters/other', add, headers as Record<string, string>)).toMatchObject({
       status: 400,
-      body: { detail: 'Fence-Lock must be the name of a lock, and Fence-Token a token of it' },
+      body: {
+        detail:
+          'invalid fencing headers: set Fence-Lock to a lock name and Fence-Token to its fencing token (a positive integer)',
+      },
     })
   expect(await ask('POST', 'topics/jobs/records', { value: 'x' }, under('a', 1))).toMatchObject({
     status: 400,
-    body: { detail: expect.stringContaining('takes no Fence-Lock') },
+    body: { detail: expect.stringContaining('does not support fencing') },
   })
 })
 
@@ -94,7 +97,7 @@ it('a token that nobody was given is refused, and keeps out nobody who has the l
   const token = await acquired('door')
   expect(await ask('POST', 'counters/door', add, under('door', 999_999_999_999_999))).toMatchObject({
     status: 409,
-    body: { type: 'urn:millrace:problem:fence-never-given' },
+    body: { type: 'urn:millrace:problem:fence-never-issued' },
   })
   expect((await ask('POST', 'counters/door', add, under('door', token))).status).toBe(200)
 })

@@ -87,8 +87,10 @@ describe('docs/operations/prometheus-alerts.yml', () => {
     },
   )
 
-  it('is told of in docs/reference/metrics.md, rule by rule', () => {
-    const told = [...read('reference/metrics.md').matchAll(/`(Millrace[A-Z]\w+)`/g)].map(([, name]) => name)
+  it('has every alert listed in docs/operations/monitoring.md', () => {
+    const told = [...read('operations/monitoring.md').matchAll(/`(Millrace[A-Z]\w+)`/g)].map(
+      ([, name]) => name,
+    )
     expect(told.sort()).toEqual(rules.map(({ alert }) => alert).sort())
   })
 

@@ -122,7 +122,7 @@ describe('metrics', () => {
       after.value(name, labels)! - before.value(name, labels)!
     expect(gained('millrace_disk_sync_duration_seconds_count', { file: 'log' })).toBeGreaterThanOrEqual(1)
     expect(gained('millrace_disk_written_bytes_total', { file: 'log' })).toBe(batch.length)
-    expect(gained('millrace_disk_group_batches_count')).toBe(1)
+    expect(gained('millrace_disk_group_commit_batches_count')).toBe(1)
     expect(after.value('millrace_disk_full')).toBe(0)
     expect(after.value('millrace_recovery_duration_seconds')).toBeGreaterThan(0)
   })
@@ -167,7 +167,7 @@ describe('metrics', () => {
     brokers.push(broker)
     const families = broker.broker.metrics!.families
     const rows = families.map(({ name, type, labels, help }) => [name, type, labels.join(', '), help])
-    expect(documented()).toEqual(rows)
+    expect(documented().sort()).toEqual(rows.sort())
     const { types } = await Scrape.of(urlOf(broker))
     expect([...types]).toEqual(families.map(({ name, type }) => [name, type]))
   })
@@ -249,11 +249,11 @@ describe('health', () => {
     for (const path of ['/health/live', '/health/ready'])
       expect(await ask(broker, path)).toMatchObject({
         status: 503,
-        body: { type: 'urn:millrace:problem:directory-failed', title: 'The data directory has failed' },
+        body: { type: 'urn:millrace:problem:directory-failed', title: 'Data directory failed' },
       })
     const scrape = await Scrape.of(urlOf(broker))
     expect(scrape.value('millrace_directory_failed')).toBe(1)
-    const fault = { file: 'log', operation: 'sync', fault: 'io' }
+    const fault = { file: 'log', operation: 'sync', error: 'io' }
     expect(scrape.value('millrace_disk_failures_total', fault)).toBe(1)
   })
 })
@@ -306,7 +306,7 @@ describe('a broker that is stopped', () => {
     })
     expect(broker.http).toBeNull()
     expect(lines.join('\n')).toMatch(
-      /nothing is served over HTTP; --http HOST:PORT chooses another address.*EADDRINUSE/,
+      /failed to open the HTTP listener, continuing without HTTP; choose another address with --http HOST:PORT.*EADDRINUSE/,
     )
     await broker.close()
   })

@@ -1,5 +1,8 @@
+import { Ajv2020 } from 'ajv/dist/2020.js'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { SYSTEMS } from '../../src/extensions/systems.ts'
+import { TAGS } from '../../src/gateway/http/openapi-tags.ts'
+import { closed } from '../support/described-fetch.ts'
 import { MemoryBroker } from '../support/memory-broker.ts'
 
 interface Schema {
@@ -8,7 +11,17 @@ interface Schema {
   readonly properties?: Readonly<Record<string, Schema>>
   readonly anyOf?: readonly Schema[]
 }
+interface Exemplified {
+  readonly schema: object
+  readonly example?: unknown
+}
+type Content = Readonly<Record<string, Exemplified>>
 interface Operation {
+  readonly summary?: string
+  readonly description: string
+  readonly parameters: readonly (Exemplified & { readonly name: string; readonly in: string })[]
+  readonly requestBody?: { readonly content: Content }
+  readonly responses: Readonly<Record<string, { readonly description: string; readonly content?: Content }>>
   readonly operationId: string
   readonly tags: readonly string[]
 }
@@ -21,20 +34,21 @@ interface Description {
 function* schemasIn(part: unknown, place: string): Generator<readonly [string, Schema]> {
   if (typeof part !== 'object' || part === null) return
   yield [place, part]
-  for (const [name, value] of Object.entries(part)) yield* schemasIn(value, `${place}/${name}`)
+  for (const [name, value] of Object.entries(part))
+    if (name !== 'example') yield* schemasIn(value, `${place}/${name}`)
 }
+
+let description: Description
+let schemas: readonly (readonly [string, Schema])[]
+beforeAll(async () => {
+  const broker = await MemoryBroker.hosting(...SYSTEMS.map((system) => system.another()))
+  description = (await (await fetch(`${broker.httpUrl}/openapi.json`)).json()) as Description
+  await broker.stop()
+  schemas = [...schemasIn(description, '')]
+})
 
 // Generators of clients can't do without this, or do badly: see test/interop/generated-clients.test.ts.
 describe('the description of what a broker serves', () => {
-  let description: Description
-  let schemas: readonly (readonly [string, Schema])[]
-  beforeAll(async () => {
-    const broker = await MemoryBroker.hosting(...SYSTEMS.map((system) => system.another()))
-    description = (await (await fetch(`${broker.httpUrl}/openapi.json`)).json()) as Description
-    await broker.stop()
-    schemas = [...schemasIn(description, '')]
-  })
-
   const placesOf = (isMeant: (schema: Schema) => boolean): readonly string[] =>
     schemas.filter(([, schema]) => isMeant(schema)).map(([place]) => place)
 
@@ -43,20 +57,7 @@ describe('the description of what a broker serves', () => {
     const names = operations.map(({ operationId }) => operationId)
     expect(new Set(names).size).toBe(names.length)
     expect(names.filter((name) => !/^[a-z]+([A-Z][a-z]+)+$/.test(name) || /V1/.test(name))).toEqual([])
-    expect(new Set(operations.flatMap(({ tags }) => tags))).toEqual(
-      new Set([
-        'Access',
-        'Backups',
-        'Broker',
-        'Counters',
-        'Delayed',
-        'Limits',
-        'Locks',
-        'Records',
-        'Schedules',
-        'Webhooks',
-      ]),
-    )
+    expect(new Set(operations.flatMap(({ tags }) => tags))).toEqual(new Set(Object.keys(TAGS)))
   })
 
   it('names each object that has members, and each choice', () => {
@@ -88,5 +89,56 @@ describe('the description of what a broker serves', () => {
       return new Set(names).size < names.length
     })
     expect(clashes).toEqual([])
+  })
+})
+
+const SENTENCE = /^[A-Z].*\.$/s
+
+/** Lists the texts of an operation that are missing or malformed. */
+function* textErrors({ summary = '', description, responses }: Operation): Generator<string> {
+  if (!/^[A-Z].{0,58}[^.]$/.test(summary)) yield `summary: ${summary}`
+  // The permission sentence is generated, so it does not count as a description.
+  if (!SENTENCE.test(description) || description.startsWith('If authorization is enabled'))
+    yield `description: ${description}`
+  for (const [status, response] of Object.entries(responses))
+    if (!SENTENCE.test(response.description) || response.description.split(' ').length < 3)
+      yield `response ${status}: ${response.description}`
+}
+
+/** Lists the parts of an operation that have an example or need one. */
+function* examplesOf({ parameters, requestBody, responses }: Operation): Generator<[string, Exemplified]> {
+  for (const parameter of parameters)
+    if (parameter.in === 'path' || 'example' in parameter) yield [`parameter ${parameter.name}`, parameter]
+  for (const media of Object.values(requestBody?.content ?? {})) yield ['request', media]
+  for (const [status, { content = {} }] of Object.entries(responses))
+    if (status.startsWith('2'))
+      for (const media of Object.values(content)) yield [`response ${status}`, media]
+}
+
+describe.each(Object.keys(TAGS))('the operations tagged %s', (tag) => {
+  function errorsOf(check: (operation: Operation) => Iterable<string>): readonly string[] {
+    const operations = Object.values(description.paths)
+      .flatMap((methods) => Object.values(methods))
+      .filter(({ tags }) => tags.includes(tag))
+    expect(operations).not.toEqual([])
+    return operations.flatMap((one) => Array.from(check(one), (error) => `${one.operationId} ${error}`))
+  }
+
+  it('have a summary, a description and response descriptions', () => {
+    expect(TAGS[tag]).toMatch(SENTENCE)
+    expect(errorsOf(textErrors)).toEqual([])
+  })
+
+  it('have examples that match their schemas', () => {
+    const ajv = new Ajv2020({ strict: false, validateFormats: false })
+    const components = closed(description.components)
+    const errors = errorsOf(function* (operation) {
+      for (const [part, { schema, example }] of examplesOf(operation)) {
+        if (example === undefined) yield `${part}: no example`
+        else if (!ajv.validate({ ...schema, components }, example))
+          yield `${part}: ${ajv.errorsText()} ${JSON.stringify(ajv.errors?.[0]?.params)}`
+      }
+    })
+    expect(errors).toEqual([])
   })
 })

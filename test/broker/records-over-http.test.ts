@@ -136,23 +136,23 @@ describe('records over HTTP', () => {
 
 describe('a request for records', () => {
   it.each([
-    ['no value', { vlaue: 'x' }, /lacks the field 'value'/],
+    ['no value', { vlaue: 'x' }, /is missing the required field 'value'/],
     [
       'an unknown member',
       { value: 'x', colour: 1 },
-      /unknown field 'colour': there are key, value, headers,/,
+      /unknown field 'colour': expected one of key, value, headers,/,
     ],
     [
       'JSON that is not named so',
       { value: { says: 'x' } },
-      /at value has an unknown field 'says': there are base64, json/,
+      /at value has an unknown field 'says': expected one of base64, json/,
     ],
-    ['a number as value', { value: 7 }, /value must be string/],
+    ['a number as value', { value: 7 }, /value must be of type string/],
     ['what is no base64', { value: { base64: '%' } }, /body at value\/base64 must match pattern/],
     ['no record', [], /fewer than 1/],
     ['1001 records', Array(1001).fill({ value: 'x' }), /more than 1000/],
     ['a negative partition', { value: 'x', partition: -1 }, /partition must be >= 0/],
-    ['a text', 'x', /must be object or array/],
+    ['a text', 'x', /must be of type object or array/],
   ])('of another shape is refused with what is wrong: %s', async (_what, body, detail) => {
     const refused = await problem(post('any', body))
     expect(refused).toMatchObject({ status: 400, type: 'urn:millrace:problem:bad-request' })
@@ -168,7 +168,7 @@ describe('a request for records', () => {
     ['a longer one', '{"wei":[1234567890123456789012]}', /would be stored as another/],
     ['one without an end', '{"a":1e999}', /would be stored as another/],
     ['50,000 arrays', '['.repeat(50_000) + ']'.repeat(50_000), /nested too deeply/],
-    ['__proto__', '{"__proto__":1}', /not JSON, or has a member __proto__/],
+    ['__proto__', '{"__proto__":1}', /not valid JSON, or contains the forbidden key __proto__/],
   ])('with JSON that cannot be stored as it is, is refused: %s', async (_what, json, detail) => {
     const body = `{"value":{"json":${json}}}`
     const headers = { 'content-type': 'application/json' }

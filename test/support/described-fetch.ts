@@ -73,7 +73,7 @@ function placeOf({ paths }: Description, path: string, method: string, response:
 }
 
 /** The description with objects that have no other members than those it names, where it does not say otherwise. */
-function closed(part: unknown): unknown {
+export function closed(part: unknown): unknown {
   if (Array.isArray(part)) return part.map(closed)
   if (typeof part !== 'object' || part === null) return part
   const members = Object.fromEntries(Object.entries(part).map(([name, value]) => [name, closed(value)]))

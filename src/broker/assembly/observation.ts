@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import type { HttpRoute } from '../../base/http-route.ts'
+import { apiReferenceRoutes } from '../../gateway/http/api-reference.ts'
 import { type CutTaker, cutRoutes } from '../../gateway/http/cut-routes.ts'
-import { docsRoute } from '../../gateway/http/docs-page.ts'
 import { Health, healthRoutes } from '../../gateway/http/health.ts'
 import type { HttpListener, HttpListenerOptions } from '../../gateway/http/http-listener.ts'
 import { HttpRoutes } from '../../gateway/http/http-routes.ts'
@@ -103,7 +103,9 @@ export class Observation {
     metrics.add(processMetrics(observation.#delay))
     metrics.add({
       families: [
-        single('gauge', 'millrace_ready', '1 while /health/ready says so.', () => (health.isReady ? 1 : 0)),
+        single('gauge', 'millrace_ready', '1 if the broker is ready for clients, otherwise 0.', () =>
+          health.isReady ? 1 : 0,
+        ),
       ],
     })
     metrics.add(diskMetrics(observation.fileSystem))
@@ -115,7 +117,7 @@ export class Observation {
     routes.add(...accessRoutes(() => observation.#access), ...apiKeyRoutes(() => observation.#entry.keyBook))
     routes.add(...cutRoutes(() => observation.#cuts), ...(settings.httpRoutes ?? []))
     for (const system of settings.systems ?? []) routes.add(...system.routes)
-    routes.add(openApiRoute(routes), docsRoute(routes))
+    routes.add(openApiRoute(routes), ...apiReferenceRoutes())
     const listening = {
       ...options.httpListener!,
       routes,
@@ -230,12 +232,14 @@ function metricsRoute(metrics: Metrics, delay: LoopDelay): HttpRoute {
     needs: { operation: 'describe', type: 'cluster' },
     isPlain: true,
     operation: 'getMetrics',
-    summary: 'Metrics in the text format of Prometheus',
+    summary: 'Get Prometheus metrics',
+    description: 'Returns the current metrics of this broker. In a cluster, scrape every broker.',
+    example: { response: '# TYPE millrace_ready gauge\nmillrace_ready 1\n' },
     answers: {
       200: {
         type: 'string',
         contentMediaType: 'text/plain',
-        description: 'All of docs/reference/metrics.md.',
+        description: 'The metrics in the Prometheus text format.',
       },
     },
     async handle() {

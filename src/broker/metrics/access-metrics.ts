@@ -16,27 +16,27 @@ export function accessMetrics(counts: AccessCounts): MetricSource {
         name: 'millrace_logins_total',
         type: 'counter',
         labels: ['mechanism', 'result'],
-        help: 'Clients that have said who they are, and those that were refused.',
+        help: 'Number of authentication attempts, by result: accepted or rejected.',
         read: () =>
           [...counts.logins].flatMap(([mechanism, { accepted, refused }]) => [
             { labels: { mechanism, result: 'accepted' }, value: accepted },
-            { labels: { mechanism, result: 'refused' }, value: refused },
+            { labels: { mechanism, result: 'rejected' }, value: refused },
           ]),
       },
       {
         name: 'millrace_authorizations_total',
         type: 'counter',
         labels: ['result'],
-        help: 'Decisions about what a client may do to a topic, a group or another resource.',
+        help: 'Number of authorization decisions, by result: allowed or denied.',
         read: () => [
           { labels: { result: 'allowed' }, value: counts.allowed },
-          { labels: { result: 'refused' }, value: counts.refused },
+          { labels: { result: 'denied' }, value: counts.refused },
         ],
       },
       single(
         'counter',
-        'millrace_audit_lost_total',
-        'Events that the audit log had no room for.',
+        'millrace_audit_dropped_events_total',
+        'Number of audit events dropped because the audit log could not accept them.',
         () => counts.lostRecords,
       ),
     ],

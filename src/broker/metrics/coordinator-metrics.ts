@@ -49,33 +49,33 @@ function groupFamilies(
       name: 'millrace_groups',
       type: 'gauge',
       labels: ['state'],
-      help: 'Consumer groups by state.',
+      help: 'Number of consumer groups that this broker coordinates, by state.',
       read: () => states(Array.from(coordinator.groups(), ({ state }) => state)),
     },
     single(
       'gauge',
       'millrace_group_memory_bytes',
-      'Memory of groups: members, ids given out and committed offsets.',
+      'Memory used for consumer groups: members, pending member IDs and committed offsets.',
       () => coordinator.memory.all.usedBytes,
     ),
     single(
       'gauge',
       'millrace_group_memory_limit_bytes',
-      'Bound of the memory of groups.',
+      'Memory limit for consumer groups (group.coordinator.memory.max.bytes).',
       () => coordinator.memory.all.capacityBytes,
     ),
     {
       name: 'millrace_group_members',
       type: 'gauge',
       labels: ['group'],
-      help: 'Members of a group.',
+      help: 'Number of members in the consumer group.',
       read: () => own().map(({ id, members }) => ({ labels: { group: id }, value: members.size })),
     },
     {
       name: 'millrace_group_lag_records',
       type: 'gauge',
       labels: ['group', 'topic', 'partition'],
-      help: 'Offsets between what a group has committed and the high watermark.',
+      help: 'Consumer lag: the high watermark minus the committed offset of the group.',
       read: () => lags(coordinator, registry, limits),
     },
   ]
@@ -113,19 +113,19 @@ function transactionFamilies(transactions: TransactionCoordinator): readonly Met
       name: 'millrace_transactions',
       type: 'gauge',
       labels: ['state'],
-      help: 'Transactional ids by the state of their transaction; Ongoing ones are open.',
+      help: 'Number of transactional IDs, by transaction state. Ongoing means that a transaction is open.',
       read: () => states(Array.from(transactions.records(), ({ state }) => state)),
     },
     single(
       'gauge',
       'millrace_transaction_memory_bytes',
-      'Memory of transactional ids and the partitions of their transactions.',
+      'Memory used for transactional IDs and the partition lists of their transactions.',
       () => transactions.memory.usedBytes,
     ),
     single(
       'gauge',
       'millrace_transaction_memory_limit_bytes',
-      'Bound of the memory of transactional ids.',
+      'Memory limit for transactional IDs (transaction.coordinator.memory.max.bytes).',
       () => transactions.memory.capacityBytes,
     ),
   ]
@@ -137,7 +137,7 @@ function hostFamilies(hosts: ReadonlyMap<string, CountedHost>): readonly MetricF
       name: 'millrace_coordinator_partitions',
       type: 'gauge',
       labels: ['coordinator', 'state'],
-      help: 'Partitions of internal topics whose groups, transactions or systems are served, or why they are not.',
+      help: 'Number of internal topic partitions that each coordinator (group, transaction or service) hosts, by state. The healthy state is serving.',
       *read() {
         for (const [name, host] of hosts) yield* servings(name, host.refusals())
       },
@@ -146,11 +146,12 @@ function hostFamilies(hosts: ReadonlyMap<string, CountedHost>): readonly MetricF
       name: 'millrace_coordinator_overloads_total',
       type: 'counter',
       labels: ['coordinator', 'reason'],
-      help: 'Commands refused because too many were unanswered: of all clients (queue), or of one (share).',
+      help: 'Number of requests that a coordinator rejected because too many were pending, either in total (queue) or from one client (client).',
       *read() {
-        for (const [coordinator, { overloads }] of hosts)
-          for (const reason of ['queue', 'share'] as const)
-            yield { labels: { coordinator, reason }, value: overloads[reason] }
+        for (const [coordinator, { overloads }] of hosts) {
+          yield { labels: { coordinator, reason: 'queue' }, value: overloads.queue }
+          yield { labels: { coordinator, reason: 'client' }, value: overloads.share }
+        }
       },
     },
   ]

@@ -15,7 +15,7 @@ export interface MetricFamily {
   readonly name: string
   readonly type: 'counter' | 'gauge' | 'histogram'
   readonly labels: readonly string[]
-  /** The description, one sentence; docs/reference/metrics.md says the same. */
+  /** The help text. docs/reference/metrics.md is generated from it. */
   readonly help: string
   /** Synchronous: all families of a scrape show the same moment. */
   read(): Iterable<Sample>

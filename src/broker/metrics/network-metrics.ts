@@ -23,31 +23,31 @@ function requestFamilies(apis: readonly ApiCounters[]): readonly MetricFamily[] 
       name: 'millrace_requests_total',
       type: 'counter',
       labels: ['api'],
-      help: 'Requests that were handled.',
+      help: 'Number of Kafka requests handled, by API.',
       read: () => apis.map(({ name, requests }) => ({ labels: { api: name }, value: requests })),
     },
     {
       name: 'millrace_request_errors_total',
       type: 'counter',
       labels: ['api', 'error'],
-      help: 'Error codes in answers; one answer may carry many, one for each partition.',
+      help: 'Number of error codes in Kafka responses. One response can carry one error per partition.',
       *read() {
         for (const { name, errors } of apis)
           for (const [code, value] of errors) yield { labels: { api: name, error: errorName(code) }, value }
       },
     },
     {
-      name: 'millrace_request_faults_total',
+      name: 'millrace_request_failures_total',
       type: 'counter',
       labels: ['api'],
-      help: 'Requests that closed their connection, malformed ones above all.',
+      help: 'Number of Kafka requests that made the broker close the connection, usually because they were malformed.',
       read: () => apis.map(({ name, faults }) => ({ labels: { api: name }, value: faults })),
     },
     {
       name: 'millrace_request_duration_seconds',
       type: 'histogram',
       labels: ['api'],
-      help: 'Time from a whole request to its encoded answer, with the waiting that it asked for.',
+      help: 'Time from receiving a Kafka request to encoding its response, including waits such as fetch.max.wait.ms.',
       *read() {
         for (const { name, durations } of apis)
           if (durations !== null && durations.count > 0) yield* durationSamples({ api: name }, durations)
@@ -63,44 +63,44 @@ function memoryFamilies(listeners: readonly Listener[]): readonly MetricFamily[]
   return [
     single(
       'gauge',
-      'millrace_unread_answer_memory_bytes',
-      'Memory of answers that clients have not read, without their records.',
+      'millrace_response_memory_bytes',
+      'Memory held by responses that clients have not read yet, excluding record data.',
       () => unread?.usedBytes ?? 0,
     ),
     single(
       'gauge',
-      'millrace_unread_answer_memory_limit_bytes',
-      'Bound of the memory of unread answers.',
+      'millrace_response_memory_limit_bytes',
+      'Memory limit for unread responses (queued.max.response.bytes).',
       () => unread?.capacityBytes ?? 0,
     ),
     single(
       'gauge',
       'millrace_waiting_request_memory_bytes',
-      'Memory of requests that wait for others: parked fetches, members before their generation.',
+      'Memory held by waiting requests, such as fetches that wait for records and joins that wait for a rebalance.',
       () => waiting?.usedBytes ?? 0,
     ),
     single(
       'gauge',
       'millrace_waiting_request_memory_limit_bytes',
-      'Bound of the memory of requests that wait for others.',
+      'Memory limit for waiting requests (queued.max.waiting.request.bytes).',
       () => waiting?.capacityBytes ?? 0,
     ),
     single(
       'gauge',
       'millrace_request_memory_bytes',
-      'Memory of requests that are not answered.',
+      'Memory held by requests in progress.',
       () => budget?.usedBytes ?? 0,
     ),
     single(
       'gauge',
       'millrace_request_memory_limit_bytes',
-      'Bound of the memory of requests.',
+      'Memory limit for requests in progress (queued.max.request.bytes).',
       () => budget?.capacityBytes ?? 0,
     ),
     single(
       'gauge',
-      'millrace_request_memory_waiting',
-      'Connections that are not read on until there is memory for their next request.',
+      'millrace_request_memory_blocked_connections',
+      'Number of connections that the broker has stopped reading until request memory is available.',
       () => budget?.waitingCount ?? 0,
     ),
   ]
@@ -120,7 +120,7 @@ function listenerFamilies(listeners: readonly Listener[]): readonly MetricFamily
       name: 'millrace_certificate_expiration_timestamp_seconds',
       type: 'gauge',
       labels: ['listener'],
-      help: "When the certificate of a listener of Kafka's ends; with TLS only. Listeners of other kinds warn in the log.",
+      help: 'Expiry time of the TLS certificate of a Kafka listener, in seconds since the Unix epoch.',
       *read() {
         for (const { name, certificateEndsMs } of listeners)
           if (certificateEndsMs !== null)
@@ -131,7 +131,7 @@ function listenerFamilies(listeners: readonly Listener[]): readonly MetricFamily
       name: 'millrace_connections',
       type: 'gauge',
       labels: ['listener'],
-      help: 'Clients that are connected.',
+      help: 'Number of open Kafka client connections.',
       read: () =>
         listeners.map(({ name, connectionCount }) => ({
           labels: { listener: name },
@@ -140,32 +140,32 @@ function listenerFamilies(listeners: readonly Listener[]): readonly MetricFamily
     },
     counted(
       'millrace_connections_accepted_total',
-      'Clients that were let in.',
+      'Number of Kafka client connections accepted.',
       (traffic) => traffic.acceptedCount,
     ),
     {
-      name: 'millrace_connections_refused_total',
+      name: 'millrace_connections_rejected_total',
       type: 'counter',
       labels: ['listener', 'reason'],
-      help: 'Clients that were turned away.',
+      help: 'Number of Kafka client connections rejected, by the limit that was reached.',
       read: () => listeners.flatMap(refusals),
     },
     {
-      name: 'millrace_connections_silent_total',
+      name: 'millrace_connections_first_byte_timeouts_total',
       type: 'counter',
       labels: ['listener'],
-      help: 'Clients that were closed because they said nothing.',
+      help: 'Number of new connections closed because the client sent nothing within connections.first.byte.timeout.ms.',
       read: () =>
         listeners.map(({ name, silentCount }) => ({ labels: { listener: name }, value: silentCount })),
     },
     counted(
       'millrace_network_received_bytes_total',
-      'Bytes of whole requests.',
+      'Bytes received in complete Kafka requests.',
       (traffic) => traffic.receivedBytes,
     ),
     counted(
       'millrace_network_sent_bytes_total',
-      'Bytes of answers that were handed to their connections.',
+      'Bytes sent in Kafka responses.',
       (traffic) => traffic.sentBytes,
     ),
   ]

@@ -27,18 +27,18 @@ export function processMetrics(delay: LoopDelay): MetricSource {
         name: 'millrace_build_info',
         type: 'gauge',
         labels: ['version', 'node'],
-        help: 'Always 1; the labels tell what runs.',
+        help: 'Always 1. The labels give the Millrace and Node.js versions.',
         read: () => [{ labels: { version: VERSION, node: process.version }, value: 1 }],
       },
       ...loopFamilies(delay),
       ...cpuFamilies(),
       ...memoryFamilies(),
-      single('gauge', 'process_open_fds', 'Open file descriptors.', () => openFiles),
-      single('gauge', 'process_max_fds', 'Bound of open file descriptors.', () => openFilesMax),
+      single('gauge', 'process_open_fds', 'Number of open file descriptors.', () => openFiles),
+      single('gauge', 'process_max_fds', 'Maximum number of open file descriptors.', () => openFilesMax),
       single(
         'gauge',
         'process_start_time_seconds',
-        'When the process started, seconds since 1970.',
+        'Start time of the process, in seconds since the Unix epoch.',
         () => startedSeconds,
       ),
     ],
@@ -53,19 +53,19 @@ function loopFamilies(delay: LoopDelay): readonly MetricFamily[] {
       name: 'millrace_event_loop_delay_seconds',
       type: 'histogram',
       labels: [],
-      help: 'How late the event loop came to a timer, asked ten times a second.',
+      help: 'Event loop delay, sampled ten times per second.',
       read: () => durationSamples({}, delay.delays),
     },
     single(
       'counter',
       'millrace_event_loop_active_seconds_total',
-      'Time in which the event loop worked; against the idle time it is the utilization.',
+      'Time that the event loop spent working. Utilization is active time divided by active plus idle time.',
       () => utilization().active / MS_OF_SECOND,
     ),
     single(
       'counter',
       'millrace_event_loop_idle_seconds_total',
-      'Time in which it waited.',
+      'Time that the event loop spent idle.',
       () => utilization().idle / MS_OF_SECOND,
     ),
   ]
@@ -75,9 +75,13 @@ function cpuFamilies(): readonly MetricFamily[] {
   const cpu = (name: string, help: string, value: (usage: NodeJS.CpuUsage) => number) =>
     single('counter', name, help, () => value(process.cpuUsage()) / US_OF_SECOND)
   return [
-    cpu('process_cpu_user_seconds_total', 'CPU time in user mode.', ({ user }) => user),
-    cpu('process_cpu_system_seconds_total', 'CPU time in the kernel.', ({ system }) => system),
-    cpu('process_cpu_seconds_total', 'CPU time.', ({ user, system }) => user + system),
+    cpu('process_cpu_user_seconds_total', 'User CPU time of the broker process.', ({ user }) => user),
+    cpu('process_cpu_system_seconds_total', 'System CPU time of the broker process.', ({ system }) => system),
+    cpu(
+      'process_cpu_seconds_total',
+      'Total user and system CPU time of the broker process.',
+      ({ user, system }) => user + system,
+    ),
   ]
 }
 
@@ -85,12 +89,16 @@ function memoryFamilies(): readonly MetricFamily[] {
   const memory = (name: string, help: string, value: (usage: NodeJS.MemoryUsage) => number) =>
     single('gauge', name, help, () => value(process.memoryUsage()))
   return [
-    memory('process_resident_memory_bytes', 'Resident memory.', ({ rss }) => rss),
-    memory('nodejs_heap_size_total_bytes', 'Size of the heap.', ({ heapTotal }) => heapTotal),
-    memory('nodejs_heap_size_used_bytes', 'Used of it.', ({ heapUsed }) => heapUsed),
+    memory('process_resident_memory_bytes', 'Resident memory size of the broker process.', ({ rss }) => rss),
+    memory(
+      'nodejs_heap_size_total_bytes',
+      'Total size of the JavaScript heap.',
+      ({ heapTotal }) => heapTotal,
+    ),
+    memory('nodejs_heap_size_used_bytes', 'Used size of the JavaScript heap.', ({ heapUsed }) => heapUsed),
     memory(
       'nodejs_external_memory_bytes',
-      'Memory outside of the heap, of buffers.',
+      'Memory outside the JavaScript heap, mostly buffers.',
       ({ external }) => external,
     ),
   ]

@@ -16,19 +16,25 @@ export function quotaMetrics({ throttles, cluster }: ClientQuotas): MetricSource
   })
   return {
     families: [
-      family('millrace_quota_throttles_total', 'Answers behind which clients were held back.', 'count'),
+      family(
+        'millrace_quota_throttles_total',
+        'Number of responses that throttled a client for exceeding a quota.',
+        'count',
+      ),
       family(
         'millrace_quota_throttle_seconds_total',
-        'Time for which clients were told to wait; those of one bucket wait at the same time.',
+        'Total throttle time imposed on clients. Clients that share a quota can be throttled at the same time.',
         'seconds',
       ),
       {
         name: 'millrace_quota_messages_total',
         type: 'counter',
         labels: ['outcome'],
-        help: 'Messages to other brokers about what clients have used of quotas of the cluster.',
-        read: () =>
-          Object.entries(cluster.counters).map(([outcome, value]) => ({ labels: { outcome }, value })),
+        help: 'Number of usage reports to other brokers for cluster-wide quotas, by outcome: sent or failed.',
+        read: () => [
+          { labels: { outcome: 'sent' }, value: cluster.counters.told },
+          { labels: { outcome: 'failed' }, value: cluster.counters.failed },
+        ],
       },
     ],
   }

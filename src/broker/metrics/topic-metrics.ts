@@ -81,35 +81,45 @@ function topicFamilies(totals: ReadonlyMap<string, TopicTotals>): readonly Metri
     family(
       'counter',
       'millrace_topic_produced_bytes_total',
-      'Bytes of batches that producers brought and that were taken.',
+      'Bytes of record batches accepted from producers.',
       (topic) => topic.producedBytes,
     ),
     family(
       'counter',
       'millrace_topic_produced_records_total',
-      'Records that producers brought and that were taken.',
+      'Number of records accepted from producers.',
       (topic) => topic.producedRecords,
     ),
     family(
       'counter',
       'millrace_topic_fetched_bytes_total',
-      'Bytes of batches in answers to fetches.',
+      'Bytes of record batches returned in fetch responses.',
       (topic) => topic.fetchedBytes,
     ),
     family(
       'counter',
       'millrace_topic_fetched_records_total',
-      'Records in answers to fetches, counted by their offsets: those that compaction removed count too.',
+      'Number of records returned in fetch responses. Counted by offset range, so it includes records removed by compaction.',
       (topic) => topic.fetchedRecords,
     ),
-    family('gauge', 'millrace_topic_partitions', 'Partitions that are open.', (topic) => topic.partitions),
+    family(
+      'gauge',
+      'millrace_topic_partitions',
+      'Number of partitions of the topic that have a replica on this broker.',
+      (topic) => topic.partitions,
+    ),
     family(
       'gauge',
       'millrace_topic_size_bytes',
-      'Bytes of segments, with what waits to be written.',
+      'Size of the topic on this broker, including data that is waiting to be written.',
       (topic) => topic.sizeBytes,
     ),
-    family('gauge', 'millrace_topic_segments', 'Segments.', (topic) => topic.segments),
+    family(
+      'gauge',
+      'millrace_topic_segments',
+      'Number of log segments of the topic on this broker.',
+      (topic) => topic.segments,
+    ),
   ]
 }
 
@@ -126,23 +136,31 @@ function partitionFamilies(partitions: readonly Partition[]): readonly MetricFam
       })),
   })
   return [
-    gauge('millrace_partition_start_offset', 'First offset.', ({ log }) => log.startOffset),
+    gauge(
+      'millrace_partition_start_offset',
+      'Log start offset of the partition.',
+      ({ log }) => log.startOffset,
+    ),
     gauge(
       'millrace_partition_end_offset',
-      'Offset of the next record, counting what is not yet durable.',
+      'Log end offset of the partition, including records that are not durable yet.',
       ({ log }) => log.endOffset,
     ),
     gauge(
       'millrace_partition_high_watermark',
-      'Offset up to which readers may read.',
+      'High watermark of the partition. Consumers can read up to this offset.',
       ({ replica }) => replica.highWatermark,
     ),
     gauge(
       'millrace_partition_size_bytes',
-      'Bytes of segments, with what waits to be written.',
+      'Size of the partition on this broker, including data that is waiting to be written.',
       ({ log }) => log.sizeBytes,
     ),
-    gauge('millrace_partition_segments', 'Segments.', ({ log }) => log.segmentCount),
+    gauge(
+      'millrace_partition_segments',
+      'Number of log segments of the partition on this broker.',
+      ({ log }) => log.segmentCount,
+    ),
   ]
 }
 
@@ -153,27 +171,32 @@ function queueFamilies(registry: PartitionRegistry): readonly MetricFamily[] {
     return total
   }
   return [
-    single('gauge', 'millrace_partitions', 'Partitions that are open.', () => sum(() => 1)),
+    single('gauge', 'millrace_partitions', 'Number of partition replicas on this broker.', () =>
+      sum(() => 1),
+    ),
     single(
       'gauge',
-      'millrace_parked_requests',
-      'Waits on partitions: of producers for the disk, of consumers for records.',
+      'millrace_waiting_requests',
+      'Number of per-partition waits in progress: produce requests that wait for a commit, and fetch requests that wait for records.',
       () => sum(({ replica }) => replica.waitingCount),
     ),
-    single('gauge', 'millrace_log_queued_bytes', 'Bytes of batches that wait to be written.', () =>
-      sum(({ log }) => log.queuedBytes),
+    single(
+      'gauge',
+      'millrace_log_queued_bytes',
+      'Bytes of record batches that are waiting to be written to disk.',
+      () => sum(({ log }) => log.queuedBytes),
     ),
     single(
       'gauge',
       'millrace_log_queued_partitions',
-      'Partitions with batches that wait to be written.',
+      'Number of partitions with record batches that are waiting to be written to disk.',
       () => sum(({ log }) => (log.queuedBytes > 0 ? 1 : 0)),
     ),
     {
-      name: 'millrace_logs_refusing',
+      name: 'millrace_partitions_unwritable',
       type: 'gauge',
       labels: ['reason'],
-      help: 'Partitions that take no batch: full, stalled, failed, damaged or closed.',
+      help: 'Number of partitions that reject writes, by reason: full, no-descriptors, stalled, failed, damaged or closed.',
       read: () => refusals(registry),
     },
   ]

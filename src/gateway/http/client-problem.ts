@@ -8,11 +8,11 @@ const PROBLEM_OF_ERROR: Readonly<Record<string, ProblemName>> = {
   INVALID_TOPIC_EXCEPTION: 'bad-request',
   MESSAGE_TOO_LARGE: 'body-too-large',
   RECORD_LIST_TOO_LARGE: 'body-too-large',
-  INVALID_RECORD: 'record-refused',
-  INVALID_TIMESTAMP: 'record-refused',
-  POLICY_VIOLATION: 'record-refused',
+  INVALID_RECORD: 'record-rejected',
+  INVALID_TIMESTAMP: 'record-rejected',
+  POLICY_VIOLATION: 'record-rejected',
   OFFSET_OUT_OF_RANGE: 'offset-out-of-range',
-  TOPIC_AUTHORIZATION_FAILED: 'record-refused',
+  TOPIC_AUTHORIZATION_FAILED: 'record-rejected',
 }
 
 /** The problem that an error of the client is to whoever asks over HTTP. Any other error is thrown again. */

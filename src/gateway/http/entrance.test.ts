@@ -157,7 +157,7 @@ it('refuses what a user has no right to, whether or not it is there', async () =
   const response = await ask('/topics/bills', basic('ann'))
   expect(response.status).toBe(403)
   expect(await response.json()).toMatchObject({
-    type: 'urn:millrace:problem:not-allowed',
+    type: 'urn:millrace:problem:permission-denied',
     detail: "ann lacks the right 'read' on the topic bills",
     operation: 'read',
     resource_type: 'topic',

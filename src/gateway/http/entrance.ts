@@ -10,8 +10,9 @@ import { problemAnswer } from './problem.ts'
 /** Where both are known, browsers take the first. */
 const CHALLENGE = 'Basic realm="millrace", charset="UTF-8", Bearer realm="millrace"'
 
-const WHO = 'say who you are, by a user and a password (Basic), or by a token or an API key (Bearer)'
-const WRONG = 'there is no such user, password, token or API key, or it counts no longer'
+const WHO =
+  'send an Authorization header with a username and password (Basic), or with a JWT or API key (Bearer)'
+const WRONG = 'the username, password, token or API key is invalid, expired or revoked'
 
 /** The place where clients of the HTTP listener say who they are: with each request, or by the certificate of their connection. */
 export class Entrance {

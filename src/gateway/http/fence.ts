@@ -11,9 +11,14 @@ export const FENCE_HEADERS: Readonly<Record<string, JsonSchema>> = {
   'Fence-Lock': {
     type: 'string',
     pattern: LOCK.source,
-    description: 'The name of a lock: nothing is changed where another was given it after you.',
+    description:
+      'The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale.',
   },
-  'Fence-Token': { type: 'integer', minimum: 1, description: 'The token that you have of that lock.' },
+  'Fence-Token': {
+    type: 'integer',
+    minimum: 1,
+    description: 'The fencing token that you received when you acquired the lock in `Fence-Lock`.',
+  },
 }
 
 /**
@@ -26,9 +31,12 @@ export function fenceOf(route: HttpRoute, headers: Readonly<Record<string, unkno
   if (route.isDecidedOnce !== true)
     throw httpProblem(
       'bad-request',
-      `${route.method} ${route.path} takes no Fence-Lock: it would not heed it`,
+      `${route.method} ${route.path} does not support fencing: remove the Fence-Lock and Fence-Token headers`,
     )
   if (typeof lock !== 'string' || !LOCK.test(lock) || typeof token !== 'string' || !TOKEN.test(token))
-    throw httpProblem('bad-request', 'Fence-Lock must be the name of a lock, and Fence-Token a token of it')
+    throw httpProblem(
+      'bad-request',
+      'invalid fencing headers: set Fence-Lock to a lock name and Fence-Token to its fencing token (a positive integer)',
+    )
   return { lock, token: Number(token) }
 }

@@ -30,13 +30,13 @@ export interface Framework {
 const TOO_MANY: HttpAnswer = {
   ...problemAnswer(
     'too-many-waiting',
-    'half of http.max.connections are for requests that wait: come back later',
+    'long-polling and streaming requests already use half of http.max.connections: retry later, or raise that setting',
   ),
   headers: { 'retry-after': '1' },
 }
 
-const NO_JSON = 'send JSON, and the header content-type: application/json'
-const NO_PATH = 'the path is no text in UTF-8 with escapes such as %2F: write % as %25'
+const NO_JSON = 'the request body must be JSON, with the header content-type: application/json'
+const NO_PATH = 'the URL path is not valid percent-encoded UTF-8: write a literal % as %25'
 /** No path is longer: schemas and routes say what is wrong with a name. */
 const PARAMETER_LENGTH_MAX = 16 * 1024
 
@@ -78,7 +78,7 @@ export async function openFramework(options: FrameworkOptions): Promise<Framewor
         request.query = typed(singles(request.query as Record<string, string | string[]>), route.query)
         if (route.isBodyOptional === true) request.body ??= {}
         if (route.body !== undefined && request.body === undefined)
-          throw httpProblem('bad-request', 'the request has no body: send JSON')
+          throw httpProblem('bad-request', 'this operation requires a JSON request body')
       },
       handler: (request, reply) => {
         if (isWaiting(route, request.body) && !mayWait(waiting, reply)) return send(reply, TOO_MANY)
@@ -93,9 +93,12 @@ export async function openFramework(options: FrameworkOptions): Promise<Framewor
     const path = request.url.split('?', 1)[0]!
     const allowed = methodsOf(path, routes).join(', ')
     if (allowed === '')
-      return send(reply, problemAnswer('not-found', `there is no ${path}: /docs tells what there is`))
+      return send(
+        reply,
+        problemAnswer('not-found', `the path ${path} does not exist: see /docs for the API reference`),
+      )
     void reply.header('allow', allowed)
-    return send(reply, problemAnswer('method-not-allowed', `${path} takes ${allowed}`))
+    return send(reply, problemAnswer('method-not-allowed', `${path} only supports ${allowed}`))
   })
   app.setErrorHandler((error: FastifyError, request, reply) => {
     if (error instanceof ProblemError) return send(reply, error.answer)
@@ -119,10 +122,10 @@ function isEmpty(headers: IncomingHttpHeaders): boolean {
 /** The sentence for a body that could not be read; null: the error is about something else. */
 function bodyFault(code: string, bytesMax: number): string | null {
   if (code === 'FST_ERR_CTP_BODY_TOO_LARGE')
-    return `it may have ${bytesMax} bytes at most, as http.request.max.bytes says`
-  if (code === 'FST_ERR_CTP_EMPTY_JSON_BODY') return 'the body is empty: send JSON'
+    return `the request body exceeds the limit of ${bytesMax} bytes (http.request.max.bytes)`
+  if (code === 'FST_ERR_CTP_EMPTY_JSON_BODY') return 'the request body is empty: send a JSON body'
   return code === 'FST_ERR_CTP_INVALID_JSON_BODY'
-    ? 'the body is not JSON, or has a member __proto__ or constructor.prototype, which none may have'
+    ? 'the request body is not valid JSON, or contains the forbidden key __proto__ or constructor.prototype'
     : null
 }
 

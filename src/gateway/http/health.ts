@@ -5,9 +5,9 @@ import { problemAnswer } from './problem.ts'
 type Phase = 'recovering' | 'loading' | 'ready' | 'draining'
 
 const PHASES: { readonly [Name in Exclude<Phase, 'ready'>]: string } = {
-  recovering: 'the data directory is being recovered',
-  loading: 'topics, groups and transactions are being loaded',
-  draining: 'the broker is stopping',
+  recovering: 'the broker is recovering its data directory',
+  loading: 'the broker is loading topics, consumer groups and transactions',
+  draining: 'the broker is shutting down',
 }
 
 /** The health of a broker: whether it lives and is ready, as its owner says. */
@@ -49,20 +49,22 @@ export class Health {
     if (!this.isReady) return this.ready()
     const behind = this.#hasCaughtUp ? 0 : this.countBehind()
     if (behind > 0)
-      return problemAnswer('not-ready', `${behind} partitions have not caught up with their leaders`, {
-        phase: 'catching-up',
-        partitions: behind,
-      })
+      return problemAnswer(
+        'not-ready',
+        `${behind} replicas on this broker have not caught up with their leaders`,
+        {
+          phase: 'catching-up',
+          partitions: behind,
+        },
+      )
     this.#hasCaughtUp = true
     return jsonAnswer(200, { status: 'caught-up' })
   }
 }
 
-/** The shape of an answer that it is so. */
-function stateOf(title: string, properties: Readonly<Record<string, JsonSchema>>) {
-  return {
-    200: { title, type: 'object', description: 'It is so.', required: Object.keys(properties), properties },
-  }
+/** The schema of a passing health check. */
+function stateOf(title: string, description: string, properties: Readonly<Record<string, JsonSchema>>) {
+  return { 200: { title, type: 'object', description, required: Object.keys(properties), properties } }
 }
 
 /** The routes `/health/live`, `/health/ready` and `/health/caught-up`. */
@@ -75,10 +77,17 @@ export function healthRoutes(health: Health): readonly HttpRoute[] {
       needs: 'nothing',
       isPlain: true,
       operation: 'getLiveness',
-      summary: 'Whether the process serves and its data directory is whole',
-      answers: stateOf('Liveness', {
+      summary: 'Check liveness',
+      description:
+        'Returns 200 while the process runs, including during recovery and shutdown. Returns 503 after a write or fsync to the data directory has failed; restart the broker then.',
+      example: { response: { status: 'live', phase: 'ready' } },
+      answers: stateOf('Liveness', 'The broker is running and its data directory has not failed.', {
         status: { type: 'string', const: 'live' },
-        phase: { type: 'string', enum: [...Object.keys(PHASES), 'ready'] },
+        phase: {
+          type: 'string',
+          enum: [...Object.keys(PHASES), 'ready'],
+          description: 'The lifecycle phase of the broker.',
+        },
       }),
       handle: () => health.live(),
     },
@@ -89,10 +98,16 @@ export function healthRoutes(health: Health): readonly HttpRoute[] {
       needs: 'nothing',
       isPlain: true,
       operation: 'getReadiness',
-      summary: 'Whether clients can connect and everything is loaded',
-      answers: stateOf('Readiness', {
+      summary: 'Check readiness',
+      description:
+        'Returns 200 when the broker accepts clients. Returns 503 with a `phase` field while the broker is recovering, loading or shutting down. A broker with a full disk stays ready, because it still serves reads.',
+      example: { response: { status: 'ready', diskFull: false } },
+      answers: stateOf('Readiness', 'The broker is ready for clients.', {
         status: { type: 'string', const: 'ready' },
-        diskFull: { type: 'boolean' },
+        diskFull: {
+          type: 'boolean',
+          description: 'True while the broker rejects writes because its disk is full.',
+        },
       }),
       handle: () => health.ready(),
     },
@@ -102,9 +117,14 @@ export function healthRoutes(health: Health): readonly HttpRoute[] {
       audience: 'anyone',
       needs: 'nothing',
       isPlain: true,
-      operation: 'getCatchingUp',
-      summary: 'Whether this broker has what its partitions have, so that the next one may be restarted',
-      answers: stateOf('CaughtUp', { status: { type: 'string', const: 'caught-up' } }),
+      operation: 'getCaughtUp',
+      summary: 'Check that replicas have caught up',
+      description:
+        'Returns 200 once every replica on this broker has caught up with its leader since startup, and 503 before that. During a rolling restart, wait for 200 before you restart the next broker.',
+      example: { response: { status: 'caught-up' } },
+      answers: stateOf('CaughtUp', 'All replicas on this broker have caught up.', {
+        status: { type: 'string', const: 'caught-up' },
+      }),
       handle: () => health.caughtUp(),
     },
   ]

@@ -149,7 +149,7 @@ describe('a route', () => {
     expect(response.status).toBe(503)
     expect(await problemOf(response)).toEqual({
       type: 'urn:millrace:problem:not-ready',
-      title: 'The broker is not ready',
+      title: 'Broker not ready',
       status: 503,
       detail: 'come back later',
     })
@@ -157,8 +157,11 @@ describe('a route', () => {
 
   it('that fails is told in the log with where, and to the client without', async () => {
     const response = await fetch(`${await open()}/broken`)
-    expect(await problemOf(response)).toMatchObject({ status: 500, detail: 'the log says more' })
-    const line = lines.find((text) => text.includes('an HTTP request failed'))
+    expect(await problemOf(response)).toMatchObject({
+      status: 500,
+      detail: 'the request failed with an unexpected error: see the broker log for details',
+    })
+    const line = lines.find((text) => text.includes('HTTP request failed with an internal error'))
     expect(line).toContain('the disk is on fire')
     expect(line).toContain('http-listener.test')
   })
@@ -193,7 +196,7 @@ describe('a route', () => {
     expect(await get('localhost:1')).toMatch(/^HTTP\/1.1 200 /)
     expect(await get('127.0.0.1')).toMatch(/^HTTP\/1.1 200 /)
     expect(await get('evil.example')).toMatch(/^HTTP\/1.1 403 /)
-    expect(await get('evil.example')).toContain('urn:millrace:problem:only-for-this-machine')
+    expect(await get('evil.example')).toContain('urn:millrace:problem:localhost-only')
   })
 })
 
@@ -207,7 +210,7 @@ describe('a request that a web page makes', () => {
 
   it('is refused where its origin is another, and where its name was made to lead here', async () => {
     for (const origin of ['http://evil.example', 'null', 'http://localhost:1'])
-      expect(await post({ origin })).toMatch(/^HTTP\/1.1 403 .*problem:foreign-origin/s)
+      expect(await post({ origin })).toMatch(/^HTTP\/1.1 403 .*problem:cross-origin/s)
     expect(await post({ host: 'evil.example', origin: 'http://evil.example' })).toMatch(/^HTTP\/1.1 403 /)
   })
 
@@ -247,7 +250,7 @@ describe('what is not served', () => {
       fetch(`${url}/echo/it`, { method: 'POST', body, headers: { 'content-type': type } })
     expect(await problemOf(await fetch(`${url}/nowhere`))).toMatchObject({
       type: 'urn:millrace:problem:not-found',
-      detail: 'there is no /nowhere: /docs tells what there is',
+      detail: 'the path /nowhere does not exist: see /docs for the API reference',
     })
     const wrongMethod = await fetch(`${url}/private`, { method: 'DELETE' })
     expect(wrongMethod.headers.get('allow')).toBe('GET')

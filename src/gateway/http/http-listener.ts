@@ -127,7 +127,9 @@ export class HttpListener {
         resolve()
       })
     })
-    this.#server.on('error', (error) => logger.error('accepting failed', { reason: error.message }))
+    this.#server.on('error', (error) =>
+      logger.error('failed to accept an HTTP connection', { reason: error.message }),
+    )
   }
 
   /** Serves a client that another server has accepted, and of whom nothing was read. */
@@ -257,7 +259,8 @@ export class HttpListener {
 
 /** The answer to a plain route, or a refusal: never a stream. */
 function send(response: ServerResponse, { status, contentType, headers, body }: HttpAnswer): void {
-  const bytes = Buffer.from(body as string | Buffer)
+  // A cached buffer is shared between responses, so that slow clients do not each hold a copy.
+  const bytes = typeof body === 'string' ? Buffer.from(body) : (body as Buffer)
   response
     .writeHead(status, { ...headers, 'content-type': contentType, 'content-length': bytes.length })
     .end(bytes)

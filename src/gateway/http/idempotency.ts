@@ -10,7 +10,8 @@ const KEY = /^[\x20-\x7e]{1,255}$/
 export const IDEMPOTENCY_KEY: JsonSchema = {
   type: 'string',
   pattern: KEY.source,
-  description: 'A text of your own for this request. When it comes again under it, it is answered as before.',
+  description:
+    'A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change.',
 }
 
 /** The parts of a request that its Idempotency-Key stands for. */
@@ -34,10 +35,10 @@ export function idempotencyOf(
   if (route.isDecidedOnce !== true)
     throw httpProblem(
       'bad-request',
-      `${route.method} ${route.path} takes no Idempotency-Key: it would do again what comes again`,
+      `${route.method} ${route.path} does not support Idempotency-Key: remove the header (retries are not deduplicated)`,
     )
   if (typeof key !== 'string' || !KEY.test(key))
-    throw httpProblem('bad-request', 'Idempotency-Key must have 1 to 255 letters, digits and the like')
+    throw httpProblem('bad-request', 'Idempotency-Key must be 1 to 255 printable ASCII characters')
   // An answer may have secrets in it: nobody else is given it.
   const sender = principal === ANONYMOUS ? [] : [principal.name]
   const request = JSON.stringify([route.method, url, body, ...sender])

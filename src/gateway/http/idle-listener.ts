@@ -28,7 +28,9 @@ export class IdleListener {
         resolve()
       })
     })
-    server.on('error', (error) => options.logger.error('accepting failed', { reason: error.message }))
+    server.on('error', (error) =>
+      options.logger.error('failed to accept an HTTP connection', { reason: error.message }),
+    )
     return listener
   }
 
@@ -53,7 +55,7 @@ export class IdleListener {
       const listener = await this.#opening
       listener.take(socket)
     } catch (error) {
-      this.#options.logger.error('HTTP cannot be served', faultFields(error))
+      this.#options.logger.error('failed to start the HTTP server', faultFields(error))
       socket.destroy()
     }
   }

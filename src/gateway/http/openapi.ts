@@ -1,31 +1,42 @@
+import { NOT_ALLOWED } from '../../base/http-problem.ts'
 import { DESCRIBED_AS, type HttpRoute, type JsonSchema, jsonAnswer } from '../../base/http-route.ts'
+import { CHANGED } from '../../base/http-version.ts'
 import { VERSION } from '../../base/version.ts'
 import { FENCE_HEADERS } from './fence.ts'
 import { IDEMPOTENCY_KEY } from './idempotency.ts'
+import { TAGS } from './openapi-tags.ts'
+import { gatewayProblems } from './problem.ts'
 
 const PROBLEM: JsonSchema = {
   title: 'Problem',
   type: 'object',
-  description: 'A problem as RFC 9457 has it. Some have members of their own.',
+  description: 'An error in the RFC 9457 problem details format. Some problem types add more fields.',
   additionalProperties: true,
   required: ['type', 'title', 'status', 'detail'],
   properties: {
-    type: { type: 'string', description: 'The name of the kind of problem: `urn:millrace:problem:…`.' },
-    title: { type: 'string', description: 'The kind of problem in words.' },
-    status: { type: 'integer', minimum: 400, maximum: 599 },
-    detail: { type: 'string', description: 'This problem, and what to do about it.' },
+    type: {
+      type: 'string',
+      description: 'A stable identifier for the problem type, such as `urn:millrace:problem:not-found`.',
+    },
+    title: { type: 'string', description: 'A short summary of the problem type.' },
+    status: { type: 'integer', minimum: 400, maximum: 599, description: 'The HTTP status code.' },
+    detail: { type: 'string', description: 'What went wrong with this request, and how to fix it.' },
   },
 }
 
-const ETAG = { description: 'The version of what is shown.', schema: { type: 'string' } }
+const ETAG = { description: 'The current version of the resource.', schema: { type: 'string' } }
 const IF_MATCH: JsonSchema = {
   type: 'string',
-  description: 'The ETag of what is to be changed: where it is another by now, nothing is.',
+  description: 'Apply the change only if the resource still has this ETag. Otherwise the response is 412.',
 }
-const IF_NONE_MATCH: JsonSchema = { type: 'string', description: '`*`: only where there is none yet.' }
+const IF_NONE_MATCH: JsonSchema = {
+  type: 'string',
+  description:
+    'Set to `*` to apply the change only if the resource does not exist yet. Otherwise the response is 412.',
+}
 const IF_CHANGED: JsonSchema = {
   type: 'string',
-  description: 'The ETag of what you have: the answer is 304 where that is the same.',
+  description: 'The ETag of your cached copy. The response is 304 if the resource has not changed.',
 }
 
 /** The route `/openapi.json`, which describes all routes that there are when it is asked, itself among them. */
@@ -37,7 +48,11 @@ export function openApiRoute(routes: Iterable<HttpRoute>): HttpRoute {
     needs: 'nothing',
     isPlain: true,
     operation: 'getOpenApi',
-    summary: 'This description',
+    summary: 'Get the OpenAPI document',
+    description: 'Returns the OpenAPI description of this API. Use it to generate a client.',
+    example: {
+      response: { openapi: '3.1.0', info: { title: 'Millrace HTTP API', version: VERSION }, paths: {} },
+    },
     answers: { 200: { type: 'object', description: 'An OpenAPI 3.1 document.' } },
     handle: () => jsonAnswer(200, openApiOf(routes)),
   }
@@ -48,26 +63,34 @@ function openApiOf(routes: Iterable<HttpRoute>): object {
   const schemas: Record<string, unknown> = {}
   const paths: Record<string, Record<string, object>> = {}
   for (const route of routes) {
+    if (route.isUnlisted === true) continue
     const path = route.path.replace(/:(\w+)/g, '{$1}')
     paths[path] = { ...paths[path], [route.method.toLowerCase()]: operationOf(route) }
   }
   return {
     openapi: '3.1.0',
     info: {
-      title: 'Millrace',
+      title: 'Millrace HTTP API',
       version: VERSION,
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
-      description: 'What a broker serves over HTTP. Errors are problems of RFC 9457.',
+      description:
+        'Read and write records, use the built-in services, and monitor a Millrace broker. Request bodies are JSON. Errors use the RFC 9457 problem details format (`application/problem+json`).',
     },
     servers: [{ url: '/' }],
     // Not every listener asks who its clients are.
     security: [{}, { basic: [] }, { bearer: [] }],
+    tags: Object.entries(TAGS).map(([name, description]) => ({ name, description })),
+    'x-problem-types': [...gatewayProblems(), NOT_ALLOWED, CHANGED],
     paths: referring(paths, schemas),
     components: {
       schemas,
       securitySchemes: {
-        basic: { type: 'http', scheme: 'basic', description: 'A user and a password.' },
-        bearer: { type: 'http', scheme: 'bearer', description: 'A JWT or an API key.' },
+        basic: { type: 'http', scheme: 'basic', description: 'The username and password of a broker user.' },
+        bearer: {
+          type: 'http',
+          scheme: 'bearer',
+          description: 'An API key, or a JWT from your identity provider.',
+        },
       },
     },
   }
@@ -83,7 +106,10 @@ function referring(part: unknown, schemas: Record<string, unknown>): unknown {
   const { [DESCRIBED_AS]: described } = part as JsonSchema
   if (described !== undefined) return referring(described, schemas)
   const { title, ...rest } = Object.fromEntries(
-    Object.entries(part).map(([name, value]) => [name, referring(value, schemas)]),
+    Object.entries(part).map(([name, value]) => [
+      name,
+      name === 'example' ? value : referring(value, schemas),
+    ]),
   )
   const schema = { ...rest, ...formatOf(rest) }
   if (typeof title !== 'string') return title === undefined ? schema : { title, ...schema }
@@ -103,46 +129,61 @@ function formatOf({ type, minimum, maximum }: JsonSchema): { readonly format?: s
 
 function operationOf(route: HttpRoute): object {
   const { method, path, operation, group, summary, query = {}, body, answers = { 200: {} } } = route
-  const { isVersioned, isBodyOptional } = route
+  const { isVersioned, isBodyOptional, example = {} } = route
+  const parameter = (place: 'path' | 'query' | 'header', name: string, schema: JsonSchema): object => ({
+    ...parameterOf(place, name, schema),
+    ...exampleOf(example.parameters?.[name]),
+  })
   const tagged = isVersioned === true && method !== 'DELETE' ? { headers: { ETag: ETAG } } : {}
   const inPath = [...path.matchAll(/:(\w+)/g)].map(([, name]) => name!)
   return {
     operationId: operation ?? operationIdOf(method, path),
     tags: [group ?? 'Broker'],
     ...(summary === undefined ? {} : { summary }),
-    ...accessOf(route),
+    description: [route.description, permissionOf(route)].filter((text) => text !== undefined).join('\n\n'),
+    ...(route.needs === 'nothing' ? { security: [] } : {}),
     parameters: [
-      ...inPath.map((name) => parameterOf('path', name, route.parameters?.[name] ?? { type: 'string' })),
-      ...Object.entries(query).map(([name, schema]) => parameterOf('query', name, schema)),
-      ...Object.entries(headersOf(route)).map(([name, schema]) => parameterOf('header', name, schema)),
+      ...inPath.map((name) => parameter('path', name, route.parameters?.[name] ?? { type: 'string' })),
+      ...Object.entries(query).map(([name, schema]) => parameter('query', name, schema)),
+      ...Object.entries(headersOf(route)).map(([name, schema]) => parameter('header', name, schema)),
     ],
     ...(body === undefined
       ? {}
       : {
           requestBody: {
             required: isBodyOptional !== true,
-            content: { 'application/json': { schema: body } },
+            content: { 'application/json': { schema: body, ...exampleOf(example.request) } },
           },
         }),
     responses: {
       ...Object.fromEntries(
-        Object.entries(answers).map(([status, schema]) => [status, { ...answerOf(schema), ...tagged }]),
+        Object.entries(answers).map(([status, schema]) => [
+          status,
+          { ...answerOf(route, Number(status), schema), ...tagged },
+        ]),
       ),
-      ...(isVersioned === true && method === 'GET' ? { 304: { description: 'It is what you have.' } } : {}),
+      ...(isVersioned === true && method === 'GET'
+        ? { 304: { description: 'The resource still has the ETag in `If-None-Match`.' } }
+        : {}),
       ...(route.needs === 'nothing'
         ? {}
-        : { 401: problemAs('It is not known who you are'), 403: problemAs('You may not do this') }),
-      default: problemAs('A problem'),
+        : {
+            401: problemAs('Credentials are missing or invalid.'),
+            403: problemAs('The caller does not have permission for this operation.'),
+          }),
+      default: problemAs('Any other error.'),
     },
   }
 }
 
-/** The right that a route takes, in words, and that nobody is asked who they are where it takes none. */
-function accessOf({ needs }: HttpRoute): object {
-  if (needs === 'nothing') return { security: [] }
-  if (needs === 'admission') return {}
-  const { operation, type } = needs
-  return { description: `Takes the right to \`${operation}\` the ${type}, where there are rules.` }
+/** The sentence that names the permission that a route requires, if the route declares one. */
+function permissionOf({ needs }: HttpRoute): string | undefined {
+  if (typeof needs !== 'object') return undefined
+  return `If authorization is enabled, requires the \`${needs.operation}\` permission on the ${needs.type}.`
+}
+
+function exampleOf(example: unknown): object {
+  return example === undefined ? {} : { example }
 }
 
 function problemAs(description: string): object {
@@ -171,14 +212,13 @@ function parameterOf(place: 'path' | 'query' | 'header', name: string, schema: J
 }
 
 /** An answer without a shape is said to be there, and no more. */
-function answerOf(schema: JsonSchema): object {
-  const { description = 'Done', contentMediaType = 'application/json', ...rest } = schema
+function answerOf({ responses, example }: HttpRoute, status: number, schema: JsonSchema): object {
+  const { description, contentMediaType = 'application/json', ...rest } = schema
   const shape = 'title' in rest ? { description, ...rest } : rest
+  const media = { schema: shape, ...exampleOf(status < 300 ? example?.response : undefined) }
   return {
-    description,
-    ...('type' in rest || 'anyOf' in rest
-      ? { content: { [String(contentMediaType)]: { schema: shape } } }
-      : {}),
+    description: responses?.[status] ?? description ?? 'Success',
+    ...('type' in rest || 'anyOf' in rest ? { content: { [String(contentMediaType)]: media } } : {}),
   }
 }
 

@@ -23,7 +23,7 @@ export function foreignOrigin(
   const isOwn = origin.replace(/^https?:\/\//, '') === host?.toLowerCase()
   if (isOwn && (asksForUsers || isHostWithoutName(host))) return null
   return problemAnswer(
-    'foreign-origin',
-    `a page of ${origin} asks: only one that is called by the address of this listener, or at localhost, may`,
+    'cross-origin',
+    `browser request from ${origin} blocked: the page must be served by this listener, at its IP address or localhost unless authentication is enabled`,
   )
 }

@@ -1,4 +1,4 @@
-import { ProblemError, problemOf } from '../../base/http-problem.ts'
+import { ProblemError, type ProblemKind, problemOf } from '../../base/http-problem.ts'
 import type { HttpAnswer } from '../../base/http-route.ts'
 
 /** The kinds of problem with a request, or with us. Part of each problem's type, so that programs can tell them apart. */
@@ -6,18 +6,18 @@ export type ProblemName =
   | 'bad-request'
   | 'body-too-large'
   | 'directory-failed'
-  | 'foreign-origin'
+  | 'cross-origin'
   | 'internal'
   | 'method-not-allowed'
-  | 'no-cut'
+  | 'snapshot-unavailable'
   | 'not-authenticated'
   | 'not-enabled'
   | 'not-found'
   | 'not-ready'
   | 'offset-out-of-range'
-  | 'only-for-this-machine'
+  | 'localhost-only'
   | 'profile-running'
-  | 'record-refused'
+  | 'record-rejected'
   | 'shutting-down'
   | 'too-many-waiting'
   | 'unavailable'
@@ -25,26 +25,31 @@ export type ProblemName =
   | 'unsupported-media-type'
 
 const PROBLEMS: { readonly [Name in ProblemName]: readonly [status: number, title: string] } = {
-  'bad-request': [400, 'The request is malformed'],
-  'body-too-large': [413, 'The body is too large'],
-  'directory-failed': [503, 'The data directory has failed'],
-  'foreign-origin': [403, 'A web page of another origin may not ask this'],
-  internal: [500, 'The broker has failed'],
-  'method-not-allowed': [405, 'The path is served by other methods'],
-  'no-cut': [503, 'The cluster is not whole'],
-  'not-authenticated': [401, 'It is not known who you are'],
-  'not-enabled': [403, 'The broker was not started with this'],
-  'not-found': [404, 'There is nothing at this path'],
-  'not-ready': [503, 'The broker is not ready'],
-  'offset-out-of-range': [416, 'The offset is not in the log'],
-  'only-for-this-machine': [403, 'The path is served to this machine only'],
-  'profile-running': [409, 'A profile is being taken'],
-  'record-refused': [422, 'The topic does not take the record'],
-  'shutting-down': [503, 'The broker is shutting down'],
-  'too-many-waiting': [503, 'Too many requests wait'],
-  unavailable: [503, 'The partition cannot be reached at the moment'],
-  'unknown-topic': [404, 'There is no such topic or partition'],
-  'unsupported-media-type': [415, 'The body is not JSON'],
+  'bad-request': [400, 'Invalid request'],
+  'body-too-large': [413, 'Request body too large'],
+  'directory-failed': [503, 'Data directory failed'],
+  'cross-origin': [403, 'Cross-origin request blocked'],
+  internal: [500, 'Internal broker error'],
+  'method-not-allowed': [405, 'Method not allowed'],
+  'snapshot-unavailable': [503, 'Cannot create a backup snapshot'],
+  'not-authenticated': [401, 'Authentication required'],
+  'not-enabled': [403, 'Feature not enabled'],
+  'not-found': [404, 'Not found'],
+  'not-ready': [503, 'Broker not ready'],
+  'offset-out-of-range': [416, 'Offset out of range'],
+  'localhost-only': [403, 'Endpoint restricted to localhost'],
+  'profile-running': [409, 'Profile already in progress'],
+  'record-rejected': [422, 'Record rejected by the topic'],
+  'shutting-down': [503, 'Broker shutting down'],
+  'too-many-waiting': [503, 'Too many long-polling requests'],
+  unavailable: [503, 'Partition temporarily unavailable'],
+  'unknown-topic': [404, 'Unknown topic or partition'],
+  'unsupported-media-type': [415, 'Unsupported media type'],
+}
+
+/** The gateway's own problem types, for the API reference. */
+export function gatewayProblems(): readonly ProblemKind[] {
+  return Object.entries(PROBLEMS).map(([name, [status, title]]) => ({ name, status, title }))
 }
 
 /** The answer for a problem. `more`: members of its own. */

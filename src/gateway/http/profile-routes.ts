@@ -11,7 +11,32 @@ const SECONDS: JsonSchema = {
   exclusiveMinimum: 0,
   maximum: SECONDS_MAX,
   default: SECONDS_DEFAULT,
-  description: 'How long to watch.',
+  description: 'How long to record the profile, in seconds.',
+}
+
+const ENABLED_BY = 'Available only if the broker was started with `--http`.'
+const DOCS = {
+  cpu: {
+    operation: 'getCpuProfile',
+    summary: 'Record a CPU profile',
+    description: `Samples the broker's call stacks for \`seconds\` and returns a \`.cpuprofile\` file. ${ENABLED_BY}`,
+    example: {
+      parameters: { seconds: 1 },
+      response: { nodes: [], startTime: 0, endTime: 1_000_000, samples: [], timeDeltas: [] },
+    },
+  },
+  heap: {
+    operation: 'getHeapProfile',
+    summary: 'Record an allocation profile',
+    description: `Samples memory allocations for \`seconds\` and returns a \`.heapprofile\` file. ${ENABLED_BY}`,
+    example: { parameters: { seconds: 1 }, response: { head: { id: 1, children: [] }, samples: [] } },
+  },
+  'heap-snapshot': {
+    operation: 'getHeapSnapshot',
+    summary: 'Take a heap snapshot',
+    description: `Returns a \`.heapsnapshot\` file, which can contain records and secrets. The broker pauses while it takes the snapshot, and its memory use can double. ${ENABLED_BY}`,
+    example: { response: { snapshot: { node_count: 0, edge_count: 0 }, nodes: [], edges: [], strings: [] } },
+  },
 }
 
 type ProfileHandler = (profiler: Profiler, request: HttpRequest) => HttpAnswer | Promise<HttpAnswer>
@@ -19,22 +44,23 @@ type ProfileHandler = (profiler: Profiler, request: HttpRequest) => HttpAnswer |
 /** The routes `/debug/profile/...`: for this machine only, unless everybody may. Without a profiler they say how to get one. */
 export function profileRoutes(profiler: Profiler | null, isForEverybody: boolean): readonly HttpRoute[] {
   const audience = isForEverybody ? 'anyone' : 'machine'
-  const route = (name: string, operation: string, summary: string, handle: ProfileHandler): HttpRoute => ({
+  const route = (name: keyof typeof DOCS, handle: ProfileHandler): HttpRoute => ({
     method: 'GET',
     path: `/debug/profile/${name}`,
     audience,
     // There are secrets in the memory of a broker.
     needs: { operation: 'alter', type: 'cluster' },
-    operation,
-    summary,
+    ...DOCS[name],
     ...(name === 'heap-snapshot' ? {} : { query: { seconds: SECONDS } }),
-    answers: { 200: { type: 'object', description: 'A profile as Chrome’s DevTools and editors open it.' } },
+    answers: {
+      200: { type: 'object', description: 'A JSON file that Chrome DevTools and VS Code can open.' },
+    },
     handle: (request) => (profiler === null ? withoutProfiler() : handle(profiler, request)),
   })
   return [
-    route('cpu', 'getCpuProfile', 'Where the CPU time goes', (given, request) => take(given, 'cpu', request)),
-    route('heap', 'getHeapProfile', 'Who allocates memory', (given, request) => take(given, 'heap', request)),
-    route('heap-snapshot', 'getHeapSnapshot', 'All that is in memory', snapshot),
+    route('cpu', (given, request) => take(given, 'cpu', request)),
+    route('heap', (given, request) => take(given, 'heap', request)),
+    route('heap-snapshot', snapshot),
   ]
 }
 
@@ -42,7 +68,7 @@ async function take(profiler: Profiler, kind: ProfileKind, request: HttpRequest)
   const { seconds = String(SECONDS_DEFAULT) } = request.query
   const durationMs = /^\d+(\.\d+)?$/.test(seconds) ? Number(seconds) * MS_OF_SECOND : Number.NaN
   if (!(durationMs > 0 && durationMs <= SECONDS_MAX * MS_OF_SECOND))
-    return problemAnswer('bad-request', `seconds must be a number above 0 and up to ${SECONDS_MAX}`)
+    return problemAnswer('bad-request', `seconds must be a number greater than 0 and at most ${SECONDS_MAX}`)
   if (profiler.isRunning) return busy()
   const stop = (): void => profiler.stop()
   request.aborted.addEventListener('abort', stop)
@@ -69,11 +95,17 @@ async function snapshot(profiler: Profiler): Promise<HttpAnswer> {
 }
 
 function withoutProfiler(): HttpAnswer {
-  return problemAnswer('not-enabled', 'start the broker with --http 127.0.0.1:9644 to have profiles')
+  return problemAnswer(
+    'not-enabled',
+    'profiling is disabled: start the broker with --http 127.0.0.1:9644 to enable it',
+  )
 }
 
 function busy(): HttpAnswer {
-  return problemAnswer('profile-running', 'wait until the other one is done')
+  return problemAnswer(
+    'profile-running',
+    'the broker is already recording a profile: retry when it has finished',
+  )
 }
 
 function asFile(name: string): Record<string, string> {

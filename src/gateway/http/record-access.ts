@@ -35,7 +35,11 @@ export class RecordAccess {
     request: HttpRequest,
   ): Promise<HttpAnswer> {
     const own = this.#own
-    if (own === null) throw httpProblem('not-ready', 'the broker does not take clients at the moment')
+    if (own === null)
+      throw httpProblem(
+        'not-ready',
+        'the broker is starting or shutting down and cannot serve records: retry shortly',
+      )
     this.#handlers ??= import('./record-handlers.ts').then(
       ({ RecordHandlers }) => new RecordHandlers(own, this.#environment),
     )

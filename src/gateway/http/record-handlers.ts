@@ -98,7 +98,10 @@ export class RecordHandlers {
     if (cursor === 'earliest' || cursor === 'latest') return this.records.positions(topic, cursor)
     const known = positionsOf(cursor)
     if (known === null)
-      throw httpProblem('bad-request', 'the cursor is not the `next` of a page: leave it out to begin anew')
+      throw httpProblem(
+        'bad-request',
+        'invalid cursor: pass the `next` value of the previous page, `earliest` or `latest`',
+      )
     return this.records.positions(topic, 'earliest', known)
   }
 }

@@ -132,7 +132,7 @@ function outcomeOf(entry: FetchEntry, outcomes: ReadonlyMap<string, FetchOutcome
   const { topic, partition, offset } = entry
   const outcome = outcomes.get(partitionKey(topic, partition))
   if (outcome === undefined)
-    throw new BadAnswerError(`the broker's answer leaves out ${topic} [${partition}]`)
+    throw new BadAnswerError(`the broker's fetch response is missing partition ${topic} [${partition}]`)
   if (outcome.errorCode !== 0)
     throw new KafkaError(outcome.errorCode, `read ${topic} [${partition}] at offset ${offset}`)
   return outcome.bytes.length === 0 ? [] : [outcome]

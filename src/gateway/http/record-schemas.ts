@@ -8,27 +8,30 @@ const WAIT_SECONDS_MAX = 30
 export const TOPIC: JsonSchema = {
   type: 'string',
   pattern: '^[a-zA-Z0-9._-]{1,249}$',
-  description: 'The name of the topic.',
+  description: 'The topic name.',
 }
 
 const PARTITION_NUMBER: JsonSchema = { type: 'integer', minimum: 0, maximum: 2 ** 31 - 1 }
 
 /** The number of a partition in a path. */
-export const PARTITION: JsonSchema = { ...PARTITION_NUMBER, description: 'Its number, from 0.' }
+export const PARTITION: JsonSchema = {
+  ...PARTITION_NUMBER,
+  description: 'The partition number, starting at 0.',
+}
 
 const BASE64 = '^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$'
 
 const ENCODED_WORDS = {
   properties: {
-    base64: { type: 'string', pattern: BASE64, description: 'Bytes that are no text.' },
-    json: { description: 'Whatever is to be written as JSON.' },
+    base64: { type: 'string', pattern: BASE64, description: 'Binary data, encoded as base64.' },
+    json: { description: 'Any JSON value. The broker stores it as JSON text.' },
   },
   minProperties: 1,
   maxProperties: 1,
   additionalProperties: false,
 }
 const BYTES_DESCRIPTION =
-  'Text, null, `{"base64": "…"}` for bytes that are no text, or `{"json": …}` for what is to be written as JSON.'
+  'A record key, value or header value: a string, null, `{"base64": "..."}` for binary data, or `{"json": ...}` for a JSON value.'
 const BYTES: JsonSchema = {
   type: ['string', 'null', 'object'],
   ...ENCODED_WORDS,
@@ -41,7 +44,7 @@ const BYTES: JsonSchema = {
       {
         title: 'EncodedContent',
         type: 'object',
-        description: 'Content that is no text: either of these.',
+        description: 'Binary data or a JSON value. Set exactly one field.',
         ...ENCODED_WORDS,
       },
       { type: 'null' },
@@ -61,36 +64,41 @@ const RECORD_MEMBERS = {
   value: BYTES,
   headers: {
     type: ['array', 'object'],
-    description: 'Names with values, or an array of objects with `key` and `value` where names repeat.',
+    description:
+      'Record headers: an object that maps names to values, or an array of `{key, value}` objects if names repeat.',
     items: HEADER,
     additionalProperties: BYTES,
     // Java has no name for a choice of which one is a map.
     [DESCRIBED_AS]: {
       type: 'array',
       items: HEADER,
-      description: 'Names may repeat. Where none does, an object of values by names will do too.',
+      description: 'Record headers. Names may repeat. An object that maps names to values is also accepted.',
       'x-also': { type: 'object', additionalProperties: BYTES },
     },
   },
   partition: {
     ...PARTITION_NUMBER,
-    description: 'Chosen by the key where it is left out.',
+    description: 'The partition to write to. Default: chosen from the key, as Kafka clients do.',
   },
   timestamp: {
     type: 'integer',
     minimum: -1,
     maximum: Number.MAX_SAFE_INTEGER,
-    description: 'ms since 1970; now where it is left out; -1: none, as some producers give it.',
+    description:
+      'The record timestamp, in milliseconds since the Unix epoch, or -1 for none. Default: the current time.',
   },
-  topic: { type: 'string', description: 'Passed over, so that records can be written as they were read.' },
-  offset: { type: 'integer', description: 'Passed over.' },
+  topic: {
+    type: 'string',
+    description: 'Ignored. Accepted so that you can write back a record that you read.',
+  },
+  offset: { type: 'integer', description: 'Ignored. The broker assigns the offset.' },
 }
 
 const RECORD_WORDS = { required: ['value'], properties: RECORD_MEMBERS, additionalProperties: false }
 const NEW_RECORD: JsonSchema = {
   title: 'NewRecord',
   type: 'object',
-  description: 'A record to be written.',
+  description: 'A record to write.',
   ...RECORD_WORDS,
 }
 const SEVERAL = { minItems: 1, maxItems: RECORDS_MAX, items: NEW_RECORD }
@@ -102,7 +110,7 @@ export const RECORDS_TO_WRITE: JsonSchema = {
   ...SEVERAL,
   [DESCRIBED_AS]: {
     title: 'NewRecords',
-    description: 'One record, or up to 1,000.',
+    description: 'One record, or an array of up to 1,000 records.',
     anyOf: [NEW_RECORD, { type: 'array', ...SEVERAL }],
   },
 }
@@ -111,7 +119,7 @@ export const RECORDS_TO_WRITE: JsonSchema = {
 export const RECEIPTS: JsonSchema = {
   title: 'Receipts',
   type: 'object',
-  description: 'The records are on the disk: where each of them lies, in the order of the request.',
+  description: 'The partition and offset of each stored record, in request order.',
   required: ['records'],
   properties: {
     records: {
@@ -119,12 +127,15 @@ export const RECEIPTS: JsonSchema = {
       items: {
         title: 'Receipt',
         type: 'object',
-        description: 'The place of a record that was written.',
+        description: 'The partition, offset and timestamp of a stored record.',
         required: ['partition', 'offset', 'timestamp'],
         properties: {
           partition: PARTITION_NUMBER,
           offset: { type: 'integer' },
-          timestamp: { type: 'integer', description: 'ms since 1970.' },
+          timestamp: {
+            type: 'integer',
+            description: 'The record timestamp, in milliseconds since the Unix epoch.',
+          },
         },
       },
     },
@@ -133,13 +144,14 @@ export const RECEIPTS: JsonSchema = {
 
 const SHOWN_BYTES: JsonSchema = {
   title: 'StoredContent',
-  description: 'Text, null, or `{"base64": "…"}` for bytes that are no text.',
+  description:
+    'A record key, value or header value: a string, null, or `{"base64": "..."}` if the bytes are not valid UTF-8.',
   anyOf: [
     { type: 'string' },
     {
       title: 'StoredBytes',
       type: 'object',
-      description: 'Bytes that are no text.',
+      description: 'Binary data, encoded as base64.',
       properties: { base64: { type: 'string', pattern: BASE64 } },
       required: ['base64'],
     },
@@ -150,13 +162,17 @@ const SHOWN_BYTES: JsonSchema = {
 const RECORD: JsonSchema = {
   type: 'object',
   title: 'StoredRecord',
-  description: 'A record as it is stored. It can be written again as it is.',
+  description: 'A stored record. You can pass it unchanged to the write operation.',
   required: ['topic', 'partition', 'offset', 'timestamp', 'key', 'value', 'headers'],
   properties: {
     topic: { type: 'string' },
     partition: PARTITION_NUMBER,
     offset: { type: 'integer', minimum: 0 },
-    timestamp: { type: 'integer', description: 'ms since 1970; -1: its producer gave it none.' },
+    timestamp: {
+      type: 'integer',
+      description:
+        'The record timestamp, in milliseconds since the Unix epoch, or -1 if the producer set none.',
+    },
     key: SHOWN_BYTES,
     value: SHOWN_BYTES,
     headers: {
@@ -175,11 +191,14 @@ const RECORD: JsonSchema = {
 export const PAGE: JsonSchema = {
   title: 'RecordPage',
   type: 'object',
-  description: 'Records in the order of their partitions, and where the next ones begin.',
+  description: 'A page of records, ordered by offset within each partition.',
   required: ['records', 'next'],
   properties: {
     records: { type: 'array', items: RECORD },
-    next: { type: 'string', description: 'The `offset` or `cursor` of the next page.' },
+    next: {
+      type: 'string',
+      description: 'Pass this value as `cursor` (or `offset`, for one partition) to read the next page.',
+    },
   },
 }
 
@@ -187,7 +206,8 @@ export const PAGE: JsonSchema = {
 export const WATCHED: JsonSchema = {
   type: 'string',
   contentMediaType: 'text/event-stream',
-  description: 'Server-sent events: `data` is a record as in a page, `id` the cursor behind it.',
+  description:
+    'A stream of server-sent events. Each `data` is one record as JSON, and each `id` is the cursor that follows that record.',
 }
 
 /** The place where reading all partitions begins. */
@@ -195,7 +215,7 @@ export const CURSOR: JsonSchema = {
   type: 'string',
   pattern: '^(?:earliest|latest|\\d{1,15}(?:\\.\\d{1,15})*)$',
   description:
-    'Where to begin: the `next` of the page before, `earliest`, or `latest` for what comes from now on.',
+    'Where to start reading: the `next` value of the previous page, `earliest`, or `latest` for new records only.',
 }
 
 /** The query of whoever reads a page. */
@@ -205,13 +225,13 @@ export const PAGE_QUERY: Readonly<Record<string, JsonSchema>> = {
     minimum: 1,
     maximum: RECORDS_MAX,
     default: 100,
-    description: 'The most records.',
+    description: 'The maximum number of records to return.',
   },
   wait: {
     type: 'number',
     minimum: 0,
     maximum: WAIT_SECONDS_MAX,
     default: 0,
-    description: 'How long to wait for the first record where there is none yet, in seconds.',
+    description: 'How long to wait for a record if none is available, in seconds (long polling).',
   },
 }

@@ -23,8 +23,8 @@ export async function serve(
     !(isLoopback(request.clientHost) && isHostWithoutName(host))
   )
     return problemAnswer(
-      'only-for-this-machine',
-      'ask from the machine that the broker runs on, at its address or at localhost',
+      'localhost-only',
+      'unauthenticated clients can use this endpoint only from the host of the broker, via localhost or an IP address: connect from there, or enable authentication',
     )
   // A client may take its time with the body.
   if (request.principal.isOver?.() === true) return wrongLogin()
@@ -42,6 +42,9 @@ export function failed(error: unknown, path: string, logger: Logger): HttpAnswer
     queueMicrotask(() => {
       throw error
     })
-  logger.error('an HTTP request failed', { path, ...faultFields(error) })
-  return problemAnswer('internal', 'the log says more')
+  logger.error('HTTP request failed with an internal error', { path, ...faultFields(error) })
+  return problemAnswer(
+    'internal',
+    'the request failed with an unexpected error: see the broker log for details',
+  )
 }

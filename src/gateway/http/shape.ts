@@ -48,8 +48,8 @@ interface ShapeFault {
 
 const PLACES: Readonly<Record<string, string>> = {
   params: 'the path',
-  querystring: 'the query',
-  body: 'the body',
+  querystring: 'the query string',
+  body: 'the request body',
 }
 
 /** The sentence that tells a client what is wrong with its request, and where. */
@@ -60,17 +60,17 @@ export function shapeFault(fault: ShapeFault, place: string): string {
   const where = isNamed ? at : `${PLACES[place] ?? place}${at === '' ? '' : ` at ${at}`}`
   if (keyword === 'additionalProperties')
     return `${where} has an unknown field '${params['additionalProperty']}': ${knownFields(parentSchema)}`
-  if (keyword === 'required') return `${where} lacks the field '${params['missingProperty']}'`
+  if (keyword === 'required') return `${where} is missing the required field '${params['missingProperty']}'`
   if (keyword === 'enum')
     return `${where} must be one of ${(params['allowedValues'] as unknown[]).join(', ')}`
-  if (keyword === 'type') return `${where} must be ${[params['type']].flat().join(' or ')}`
+  if (keyword === 'type') return `${where} must be of type ${[params['type']].flat().join(' or ')}`
   const about = keyword === 'pattern' ? parentSchema['description'] : undefined
-  return `${where} ${message ?? 'has another shape'}${about === undefined ? '' : ` (${about})`}`
+  return `${where} ${message ?? 'is invalid'}${about === undefined ? '' : ` (${about})`}`
 }
 
 function knownFields({ properties = {} }: JsonSchema): string {
   const names = Object.keys(properties as object)
   return names.length === 0
-    ? 'there are none'
-    : `there ${names.length === 1 ? 'is' : 'are'} ${names.join(', ')}`
+    ? 'no fields are allowed'
+    : `expected ${names.length === 1 ? '' : 'one of '}${names.join(', ')}`
 }

@@ -2,37 +2,43 @@ import { type ProblemKind, problemOf } from '../../base/http-problem.ts'
 import type { HttpAnswer } from '../../base/http-route.ts'
 import type { KeyRefusal } from './kept-answers.ts'
 
-interface KeyProblem extends Omit<ProblemKind, 'name'> {
+interface KeyProblem extends ProblemKind {
   readonly detail: string
 }
 
 const PROBLEMS: Readonly<Record<KeyRefusal['keyFault'], KeyProblem>> = {
   reused: {
+    name: 'idempotency-key-reused',
     status: 422,
-    title: 'The Idempotency-Key belongs to another request',
-    detail: 'choose a new key for each new request',
+    title: 'Idempotency-Key already used',
+    detail: 'this Idempotency-Key was used for a different request: use a new key for each request',
   },
   'under-way': {
+    name: 'idempotency-key-in-progress',
     status: 409,
-    title: 'The first request with this Idempotency-Key is not answered yet',
-    detail: 'come back later',
+    title: 'Request with this Idempotency-Key in progress',
+    detail: 'the first request with this Idempotency-Key has not finished yet: retry shortly',
   },
   'answer-lost': {
+    name: 'idempotency-key-response-lost',
     status: 409,
-    title: 'The answer to the first request with this Idempotency-Key is lost',
-    detail: 'the broker failed after something had come of it: look what, and send the rest with a new key',
+    title: 'Response for this Idempotency-Key lost',
+    detail:
+      'the broker failed after applying some or all of the first request: check the current state, then send any remaining changes with a new Idempotency-Key',
   },
   'too-many': {
+    name: 'idempotency-key-too-many',
     status: 503,
-    title: 'There are too many Idempotency-Keys',
-    detail: 'all that can be kept for a day are: send the request without one, or later',
+    title: 'Too many idempotency keys',
+    detail:
+      'the store for idempotency keys (kept for 24 hours) is full: retry later, or send the request without an Idempotency-Key',
   },
 }
 
 /** The answer to a request whose Idempotency-Key kept it from being decided. */
 export function keyProblem({ keyFault }: KeyRefusal): HttpAnswer {
   const { detail, ...kind } = PROBLEMS[keyFault]
-  return problemOf({ name: `idempotency-key-${keyFault}`, ...kind }, detail)
+  return problemOf(kind, detail)
 }
 
 export function isKeyRefusal(reply: unknown): reply is KeyRefusal {

@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest'
 import { httpRequest } from '../../../test/support/http-request.ts'
 import type { HttpRoute } from '../../base/http-route.ts'
-import { docsRoute } from './docs-page.ts'
 import { openApiRoute } from './openapi.ts'
 
 const request = httpRequest()
@@ -10,22 +9,15 @@ const route: HttpRoute = {
   path: '/things/:name',
   audience: 'anyone',
   needs: 'admission',
-  summary: 'Keep <a thing>',
+  summary: 'Store a thing',
+  example: { parameters: { name: 'a' }, request: { size: 1, title: 'not a schema name' } },
   query: { force: { type: 'boolean', default: false, description: 'Even so.' } },
   body: { type: 'object', properties: { size: { type: 'integer', minimum: 1 } } },
   answers: { 204: { description: 'It is kept.' } },
   handle: () => ({ status: 204, contentType: 'text/plain', body: '' }),
 }
 
-it('people are shown what a route takes', async () => {
-  const { body } = await docsRoute([route]).handle(request)
-  expect(body).toContain('PUT /things/:name')
-  expect(body).toContain('Keep &lt;a thing>')
-  expect(body).toMatch(/<code>force<\/code>.*Even so\. <small>boolean usually false/)
-  expect(body).toMatch(/<code>size<\/code>.*integer from 1/)
-})
-
-it('programs are told the same as an OpenAPI document', async () => {
+it('describes a route in the OpenAPI document', async () => {
   const { body } = await openApiRoute([route]).handle(request)
   const { openapi, paths } = JSON.parse(String(body)) as { openapi: string; paths: Record<string, object> }
   expect(openapi).toBe('3.1.0')
@@ -33,10 +25,12 @@ it('programs are told the same as an OpenAPI document', async () => {
     put: {
       operationId: 'putThingsName',
       parameters: [
-        { name: 'name', in: 'path', required: true, schema: { type: 'string' } },
+        { name: 'name', in: 'path', required: true, schema: { type: 'string' }, example: 'a' },
         { name: 'force', in: 'query', schema: { type: 'boolean', default: false } },
       ],
-      requestBody: { content: { 'application/json': { schema: route.body } } },
+      requestBody: {
+        content: { 'application/json': { schema: route.body, example: route.example?.request } },
+      },
       responses: { 204: { description: 'It is kept.' }, default: {} },
     },
   })

@@ -1,0 +1,94 @@
+import { readFile } from 'node:fs/promises'
+import { createRequire } from 'node:module'
+import type { HttpRoute } from '../../base/http-route.ts'
+import { VERSION } from '../../base/version.ts'
+
+/** The page may load code from this listener and call it, and nothing else. */
+const CONTENT_SECURITY_POLICY = [
+  "default-src 'none'",
+  "script-src 'self'",
+  "style-src 'self'",
+  'img-src data:',
+  "connect-src 'self'",
+  "base-uri 'none'",
+  "form-action 'none'",
+  "frame-ancestors 'none'",
+].join('; ')
+
+const PAGE = `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>Millrace HTTP API</title>
+<link rel="icon" href="data:,">
+<link rel="stylesheet" href="/docs/swagger-ui.css?v=${VERSION}">
+<noscript>This page needs JavaScript. The same content is in <a href="/openapi.json">/openapi.json</a>.</noscript>
+<div id="reference"></div>
+<script src="/docs/swagger-ui-bundle.js?v=${VERSION}"></script>
+<script src="/docs/start.js?v=${VERSION}"></script>
+</html>
+`
+
+// Without `validatorUrl: null`, Swagger UI would send the document's URL to validator.swagger.io.
+const START = `SwaggerUIBundle({
+  url: '/openapi.json',
+  dom_id: '#reference',
+  validatorUrl: null,
+  deepLinking: true,
+  tryItOutEnabled: true,
+  defaultModelsExpandDepth: 0,
+})
+`
+
+const PUBLIC = { method: 'GET', audience: 'anyone', needs: 'nothing', isPlain: true } as const
+
+/** The routes of the interactive API reference at `/docs`: a page that runs Swagger UI, and its assets. */
+export function apiReferenceRoutes(): readonly HttpRoute[] {
+  return [
+    {
+      ...PUBLIC,
+      path: '/docs',
+      operation: 'getDocs',
+      summary: 'Open the interactive API reference',
+      description: 'Returns a web page where you can browse this API and send requests to the broker.',
+      answers: { 200: { type: 'string', contentMediaType: 'text/html', description: 'An HTML page.' } },
+      example: { response: '<!doctype html>...' },
+      handle: () => ({
+        status: 200,
+        contentType: 'text/html; charset=utf-8',
+        headers: { 'content-security-policy': CONTENT_SECURITY_POLICY },
+        body: PAGE,
+      }),
+    },
+    assetRoute('start.js', 'text/javascript', async () => Buffer.from(START)),
+    assetRoute('swagger-ui-bundle.js', 'text/javascript', readSwaggerUi),
+    assetRoute('swagger-ui.css', 'text/css', readSwaggerUi),
+  ]
+}
+
+/** Serves a static file. The first request loads it, and later requests share the same buffer. */
+function assetRoute(name: string, mediaType: string, load: (name: string) => Promise<Buffer>): HttpRoute {
+  let loading: Promise<Buffer> | null = null
+  return {
+    ...PUBLIC,
+    path: `/docs/${name}`,
+    isUnlisted: true,
+    async handle() {
+      loading ??= load(name).catch((error: unknown) => {
+        loading = null
+        throw error
+      })
+      return {
+        status: 200,
+        contentType: `${mediaType}; charset=utf-8`,
+        headers: { 'cache-control': 'max-age=3600', 'x-content-type-options': 'nosniff' },
+        body: await loading,
+      }
+    },
+  }
+}
+
+/** Reads a file that scripts/bundle.ts copied from swagger-ui-dist. `imports` in package.json maps the path. */
+async function readSwaggerUi(name: string): Promise<Buffer> {
+  return readFile(createRequire(import.meta.url).resolve(`#swagger-ui/${name}`))
+}

@@ -1,0 +1,13 @@
+/** The description of each OpenAPI tag, in the order in which the API reference shows them. */
+export const TAGS: Readonly<Record<string, string>> = {
+  Records: 'Write records to topics and read them without a Kafka client.',
+  Limits: 'Define rate limits and check requests against them.',
+  Counters: 'Increment and query counters, unique counts, top items and quantiles.',
+  Schedules: 'Manage cron schedules and their runs, and process runs with workers.',
+  Delayed: 'List and cancel records that are waiting in a delay topic.',
+  Locks: 'Acquire, renew and release distributed locks with leases and fencing tokens.',
+  Webhooks: 'Deliver records from topics to HTTP endpoints, with signatures and retries.',
+  Access: 'Manage ACLs, roles and API keys.',
+  Backups: 'Take consistent snapshots for backups. The `millrace backup` command uses these operations.',
+  Broker: 'Health checks, metrics, profiling and API documentation for one broker.',
+}
