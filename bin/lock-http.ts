@@ -1,4 +1,4 @@
-import { type Command, InvalidArgumentError } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import {
   createClient,
   type HttpClient,
@@ -10,6 +10,8 @@ import { CliError } from './exit-code.ts'
 import type { Io } from './io.ts'
 import { parseCount } from './parse.ts'
 import { formatDuration, parseDuration } from './time.ts'
+
+const UNNAMED_OWNER = 'an unnamed client'
 
 /** Somebody who holds a lock, as a broker shows it. */
 interface ShownHolder {
@@ -39,17 +41,29 @@ export interface AskOptions extends HttpOption {
 /** Adds the options of whoever asks for a lock. */
 export function withAskOptions(command: Command): Command {
   return command
-    .option('--owner <text>', 'who holds it, for others to see')
-    .option('--data <text>', 'whatever others should know of the owner, such as its address')
-    .option('--ttl <length>', 'the time after which it is lost unless it is renewed', parseLength, 30_000)
-    .option('--delay <length>', 'the time that passes, once it was lost, before another has it', parseLength)
-    .option('--limit <number>', 'the most that may hold it at a time, this one among them', parseCount)
+    .option('--owner <text>', 'name of the lock holder, visible to other clients')
+    .option('--data <text>', 'extra information about the lock holder for other clients, such as its address')
+    .addOption(
+      new Option('--ttl <duration>', 'lease duration; the lock expires unless it is renewed within this time')
+        .argParser(parseLength)
+        .default(30_000, '30s'),
+    )
+    .option(
+      '--delay <duration>',
+      'keep the lock unavailable for this long after the lease expires (default: 0s)',
+      parseLength,
+    )
+    .option(
+      '--limit <count>',
+      'maximum number of concurrent lock holders, including you (default: 1)',
+      parseCount,
+    )
 }
 
 /** A length such as 30s, in ms. */
 export function parseLength(text: string): number {
   const lengthMs = parseDuration(text)
-  if (lengthMs === null) throw new InvalidArgumentError('it must be a length such as 500ms, 30s or 1h30m.')
+  if (lengthMs === null) throw new InvalidArgumentError('expected a duration such as 500ms, 30s or 1h30m.')
   return lengthMs
 }
 
@@ -72,7 +86,7 @@ export async function withLockClient<Result>(
   try {
     return await work(client, { ...given, signal: stop.signal, time: io.environment })
   } catch (error) {
-    if (error === stop.signal.reason) throw new CliError('interrupted before the lock was free')
+    if (error === stop.signal.reason) throw new CliError(`interrupted while waiting for lock ${name}`)
     if (!(error instanceof HttpProblemError)) throw error
     const { status, problem } = error
     if ('holders' in problem)
@@ -85,8 +99,8 @@ export async function withLockClient<Result>(
 
 /** Says by whom a lock is held that was not to be had, and how to wait for it where nobody did. */
 function heldText(name: string, holders: readonly ShownHolder[], waitMs = 0): string {
-  const owners = holders.map(({ owner }) => (owner === '' ? 'somebody' : owner))
-  return `${name} is held by ${owners.join(', ')}${waitMs === 0 ? ': wait for it with --wait 30s' : ''}`
+  const owners = holders.map(({ owner }) => (owner === '' ? UNNAMED_OWNER : owner))
+  return `lock ${name} is held by ${owners.join(', ')}${waitMs === 0 ? '; use --wait 30s to wait for it' : ''}`
 }
 
 /** Asks the broker that `--http` names, or the next one. */
@@ -111,7 +125,7 @@ export function lockPath(name: string, deed = ''): string {
 export function lockLine({ name, holders, waiting }: ShownLock): string {
   const held = holders.map(
     ({ token, owner, expires_in_ms: leftMs }) =>
-      `${owner === '' ? 'somebody' : owner} (token ${token}, ${formatDuration(leftMs)} left)`,
+      `${owner === '' ? UNNAMED_OWNER : owner} (token ${token}, expires in ${formatDuration(leftMs)})`,
   )
   const by = held.length === 0 ? 'free' : `held by ${held.join(', ')}`
   return `${name} ${by}${waiting === 0 ? '' : `; ${waiting} waiting`}`

@@ -46,7 +46,7 @@ export async function runProgram(
   try {
     const [code, signal] = (await once(child, 'exit').catch((error: NodeJS.ErrnoException) => {
       const name = typeof words === 'string' ? words : words[0]
-      throw new CliError(`${name} cannot be run: ${faultOf(error, name!)}`)
+      throw new CliError(`cannot run ${name}: ${faultOf(error, name!)}`)
     })) as [number | null, NodeJS.Signals | null]
     if (lost.aborted) kill('SIGKILL')
     return code ?? 128 + constants.signals[signal!]
@@ -59,8 +59,8 @@ export async function runProgram(
 function faultOf(error: NodeJS.ErrnoException, name: string): string {
   if (error.code !== 'ENOENT') return error.message
   return name.includes(' ')
-    ? `there is no such program: for a line of the shell write -- sh -c '${name}'`
-    : 'there is no such program, or none that its first line names'
+    ? `program not found; to run a shell command, use -- sh -c '${name}'`
+    : 'the program, or the interpreter in its #! line, was not found'
 }
 
 function spawned(

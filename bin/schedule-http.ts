@@ -11,7 +11,7 @@ export interface ShownSchedule extends Definition {
     readonly last: string | null
     readonly runs: number
     readonly missed: number
-    readonly waits_for: string | null
+    readonly blocked_reason: string | null
   }
 }
 
@@ -31,7 +31,7 @@ export async function putSchedules(
 
 /** The next run of a schedule, or why there is none, in a few words. */
 export function nextText({ state, depends_on: others }: ShownSchedule): string {
-  if (state.waits_for !== null) return `waits: ${state.waits_for}`
+  if (state.blocked_reason !== null) return `blocked: ${state.blocked_reason}`
   if (state.paused) return 'paused'
-  return state.next ?? (others === undefined ? 'never' : 'after others')
+  return state.next ?? (others === undefined ? 'never' : 'after its dependencies')
 }

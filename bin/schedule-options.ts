@@ -22,29 +22,33 @@ export interface ScheduleOptions {
 
 /** Adds the option that says by which clocks a pattern is read. */
 export function withZoneOption(command: Command): Command {
-  return command.option('--zone <name>', 'the time zone of the pattern: Europe/Berlin (default: UTC)')
+  return command.option(
+    '--zone <name>',
+    'IANA time zone of the cron pattern, such as Europe/Berlin (default: UTC)',
+  )
 }
 
 /** Adds the options that a pattern is read with. */
 export function withPatternOptions(command: Command): Command {
   return withZoneOption(command).option(
     '--name <name>',
-    'the name of the schedule, from which H, ~ and jitter follow',
+    'schedule name, used as the hash seed for H, ~ and --jitter',
   )
 }
 
 /** Adds the options that say when a schedule runs, beside its pattern and zone. */
 export function withTimesOptions(command: Command): Command {
-  const dst = new Option('--dst <mode>', 'what happens when clocks change (default: vixie)').choices(
-    DST_MODES,
-  )
+  const dst = new Option(
+    '--dst <mode>',
+    'how to handle run times that daylight saving time skips or repeats (default: vixie)',
+  ).choices(DST_MODES)
   return command
     .addOption(dst)
-    .option('--jitter <duration>', 'each run is late by less than this')
-    .option('--exclude <pattern>', 'a pattern or a date at which nothing runs; repeatable', collectNames)
-    .option('--start <time>', 'nothing runs before it')
-    .option('--end <time>', 'nothing runs from then on')
-    .option('--limit <count>', 'so many runs, from the start on', parseCount)
+    .option('--jitter <duration>', 'delay each run by a pseudo-random amount up to this duration')
+    .option('--exclude <pattern>', 'skip runs that match this cron pattern or date; repeatable', collectNames)
+    .option('--start <time>', 'do not run the schedule before this time')
+    .option('--end <time>', 'do not run the schedule at or after this time')
+    .option('--limit <count>', 'stop after this many runs, counted from --start', parseCount)
 }
 
 /** The schedule that a command line describes. A time without a zone is one of the schedule's own. */
@@ -56,7 +60,7 @@ export function scheduleOf(pattern: string, options: ScheduleOptions): Schedule 
   const { jitter = '0s' } = options
   const jitterMs = parseDuration(jitter)
   if (jitterMs === null)
-    throw new CliError(`--jitter takes a duration such as 30s or 5m, not '${jitter}'`, EXIT_USAGE)
+    throw new CliError(`invalid --jitter '${jitter}': expected a duration such as 30s or 5m`, EXIT_USAGE)
   const startMs = options.start === undefined ? undefined : momentOf(options.start, plain.zone, '--start')
   const endMs = options.end === undefined ? undefined : momentOf(options.end, plain.zone, '--end')
   return read(pattern, { ...settings, jitterMs, exclude, limit, startMs, endMs }, zones)
@@ -69,7 +73,7 @@ export function momentOf(text: string, zone: TimeZone, option: string): number {
   const ms = Date.parse(`${date}${time.replace(' ', 'T')}${offset ?? 'Z'}`)
   if (Number.isNaN(ms))
     throw new CliError(
-      `${option} takes a time such as 2026-03-28 or 2026-03-28T12:00Z, not '${text}'`,
+      `invalid ${option} '${text}': expected a time such as 2026-03-28 or 2026-03-28T12:00Z`,
       EXIT_USAGE,
     )
   return offset === undefined ? zone.firstAt(Math.floor(ms / 1_000)) * 1_000 : ms

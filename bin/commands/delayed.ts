@@ -53,7 +53,7 @@ async function delayedList(
     records.push(...page.records)
   }
   if (json) for (const record of records) await io.out(`${JSON.stringify(record)}\n`)
-  else if (records.length === 0) io.note('nothing waits')
+  else if (records.length === 0) io.note(`no pending records in ${topic}`)
   else {
     const heading = [
       { title: 'SCHEDULE-ID', name: true },
@@ -64,7 +64,8 @@ async function delayedList(
     const rows = records.map((one) => [one.schedule_id, one.partition, one.offset, one.scheduled_for])
     await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   }
-  if (page.next !== null) io.note(`${page.waiting} wait: --count shows more than ${count}`)
+  if (page.next !== null)
+    io.note(`showing ${count} of ${page.waiting} pending records; use --count to show more`)
   return EXIT_OK
 }
 
@@ -95,31 +96,31 @@ async function delayedCancel(
   for (const id of ids) {
     const cancelled = rightOf(await http.askJson('DELETE', pathOf(topic, id)))
     if (json) await io.out(`${JSON.stringify(cancelled)}\n`)
-    else io.note(`cancelled ${id}`)
+    else io.note(`cancelled delayed record ${id}`)
   }
   return EXIT_OK
 }
 
 /** The `delayed` group of commands. */
 export function delayedCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('delayed').description('delayed records: what waits for its time')
+  const group = program.command('delayed').description('inspect and cancel delayed records')
   const command = (words: string): Command => withHttpOption(group.command(words))
   const list = command('list <topic>')
     .alias('ls')
-    .description('list the records that wait in a topic')
-    .option('--count <number>', 'show so many at most', parseCount, 100)
+    .description('list the records in a delay topic that are not yet delivered')
+    .option('--count <count>', 'maximum number of records to list', parseCount, 100)
     .action((topic: string, options: ListOptions) =>
       wiring.local(list, (io, json) => delayedList(io, json, topic, options)),
     )
   wiring.example(list, 'millrace delayed list orders.delay')
   const count = command('count <topic...>')
-    .description('show how many records wait')
+    .description('count the records in delay topics that are not yet delivered')
     .action((topics: string[], options: HttpOption) =>
       wiring.local(count, (io, json) => delayedCount(io, json, topics, options)),
     )
   wiring.example(count, 'millrace delayed count orders.delay')
   const cancel = command('cancel <topic> <schedule-id...>')
-    .description('take back records that wait')
+    .description('cancel delayed records so that they are never delivered')
     .action((topic: string, ids: string[], options: HttpOption) =>
       wiring.local(cancel, (io, json) => delayedCancel(io, json, topic, ids, options)),
     )

@@ -53,7 +53,7 @@ describe('millrace lock run', () => {
     })
     await until(() => isOver, { environment, stepMs: 100 })
     expect(await exitCode).toBe(1)
-    expect(io.notes).toEqual(['error: the lock was lost: ended sh'])
+    expect(io.notes).toEqual(['error: lost lock lost, so sh was terminated'])
   })
 
   it('hands an interrupt on to the program, and waits for no lock any more', async () => {
@@ -65,7 +65,7 @@ describe('millrace lock run', () => {
     );
     second.io.interrupt()
     expect(await second.exitCode).toBe(1)
-    expect(second.io.notes).toEqual(['error: interrupted before the lock was free'])
+    expect(second.io.notes).toEqual(['error: interrupted while waiting for lock busy'])
     first.io.interrupt()
     expect([5, 143]).toContain(await first.exitCode)
     await release('busy', token)
@@ -77,8 +77,8 @@ describe('millrace lock run', () => {
     expect(await run([...words, 'no-such-program'], io)).toBe(1)
     expect(await run([...words, 'echo hi'], io)).toBe(1)
     expect(io.notes).toEqual([
-      'error: no-such-program cannot be run: there is no such program, or none that its first line names',
-      "error: echo hi cannot be run: there is no such program: for a line of the shell write -- sh -c 'echo hi'",
+      'error: cannot run no-such-program: the program, or the interpreter in its #! line, was not found',
+      "error: cannot run echo hi: program not found; to run a shell command, use -- sh -c 'echo hi'",
     ])
   })
 })

@@ -16,7 +16,7 @@ function lockRun(io: Io, name: string, words: readonly string[], options: AskOpt
       const variables = { MILLRACE_LOCK_TOKEN: String(token) }
       const graceMs = options.ttl * GRACE_SHARE
       const code = await runProgram(io, { words, variables, stopped: ask.signal, lost, graceMs })
-      if (lost.aborted) throw new CliError(`the lock was lost: ended ${words[0]}`)
+      if (lost.aborted) throw new CliError(`lost lock ${name}, so ${words[0]} was terminated`)
       return code
     }),
   )
@@ -25,12 +25,17 @@ function lockRun(io: Io, name: string, words: readonly string[], options: AskOpt
 /** The `lock run` command, of which `command` has the name and the options of all its like. */
 export function lockRunCommand(command: Command, wiring: Wiring): void {
   withAskOptions(command)
-    .argument('<command...>', 'the program and its arguments, behind --')
-    .description('run a program under a lock, and end it when the lock is lost')
-    .option('--wait <length>', 'how long to wait for the lock; as long as it takes if not said', parseLength)
+    .argument('<command...>', 'the program to run and its arguments, after --')
+    .description('run a program while holding a lock; terminate it if the lock is lost')
+    .option('--wait <duration>', 'maximum time to wait for the lock (default: no limit)', parseLength)
     .action((name: string, words: string[], options: AskOptions) =>
       wiring.local(command, (io) => lockRun(io, name, words, options)),
     )
+  wiring.details(
+    command,
+    'Waits for the lock, renews it while the program runs, and releases it when the program exits. The program receives the fencing token in MILLRACE_LOCK_TOKEN. The exit code is that of the program.',
+    'If the lock is lost, or cannot be renewed for three quarters of --ttl, the program and its children receive SIGTERM, then SIGKILL after another eighth of --ttl. The exit code is then 1.',
+  )
   wiring.example(
     command,
     'millrace lock run report -- ./make-report',

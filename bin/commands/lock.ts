@@ -46,7 +46,7 @@ async function lockRenew(
   const answer = await new BrokerHttp(io, options).askJson('POST', lockPath(name, '/renew'), { token })
   const held = rightOf(answer) as { readonly expires_in_ms: number }
   if (json) await io.out(`${JSON.stringify(held)}\n`)
-  else io.note(`renewed ${name} for ${formatDuration(held.expires_in_ms)}`)
+  else io.note(`renewed lock ${name} for ${formatDuration(held.expires_in_ms)}`)
   return EXIT_OK
 }
 
@@ -62,7 +62,7 @@ async function lockRelease(
     await new BrokerHttp(io, options).askJson('DELETE', `${lockPath(name)}?token=${token}`),
   )
   if (json) await io.out(`${JSON.stringify(released)}\n`)
-  else io.note(`released ${name}`)
+  else io.note(`released lock ${name}`)
   return EXIT_OK
 }
 
@@ -86,9 +86,9 @@ async function lockList(io: Io, json: boolean, { prefix, count, ...options }: Li
   const http = new BrokerHttp(io, options)
   const { things: locks, hasMore } = await listed<ShownLock>(http, '/v1/locks', 'locks', count, { prefix })
   if (json) for (const lock of locks) await io.out(`${JSON.stringify(lock)}\n`)
-  else if (locks.length === 0) io.note('no locks')
+  else if (locks.length === 0) io.note('no locks are held')
   else await io.out(tableOf(io, locks))
-  if (hasMore) io.note(`there are more: --count shows more than ${count}`)
+  if (hasMore) io.note(`showing the first ${count} locks; use --count to show more`)
   return EXIT_OK
 }
 
@@ -97,7 +97,7 @@ function tableOf(io: Io, locks: readonly ShownLock[]): string {
     { title: 'NAME', name: true },
     { title: 'TOKEN', numeric: true },
     { title: 'OWNER' },
-    { title: 'LEFT', numeric: true },
+    { title: 'EXPIRES-IN', numeric: true },
     { title: 'WAITING', numeric: true },
   ]
   const rows = locks.flatMap(({ name, holders, waiting }) =>
@@ -135,44 +135,52 @@ async function lockWatch(io: Io, json: boolean, name: string, options: HttpOptio
 
 /** The `lock` group of commands. */
 export function lockCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('lock').description('locks: who may do something alone, as a broker says')
+  const group = program.command('lock').description('manage distributed locks')
   const command = (words: string): Command => withHttpOption(group.command(words))
   const acquire = withAskOptions(command('acquire <name>'))
-    .description('acquire a lock, and print its token')
-    .option('--wait <length>', 'how long to wait for it while others hold it', parseLength, 0)
+    .description('acquire a lock and print its fencing token')
+    .option('--wait <duration>', 'maximum time to wait if the lock is held; 0 fails at once', parseLength, 0)
     .action((name: string, options: AskOptions) =>
       wiring.local(acquire, (io, json) => lockAcquire(io, json, name, options)),
     )
-  wiring.example(acquire, 'millrace lock acquire report --owner ann --ttl 1m --wait 10s')
+  wiring.details(
+    acquire,
+    'Exits with code 1 if the lock is held and does not become free within --wait. Pass the printed token to `lock renew` and `lock release`.',
+  )
+  wiring.example(acquire, 'millrace lock acquire report --owner alice --ttl 1m --wait 10s')
   const renew = command('renew <name>')
-    .argument('<token>', 'as acquire has printed it', parseCount)
-    .description('have a lock last as long again')
+    .argument('<token>', 'the fencing token printed by `lock acquire`', parseCount)
+    .description('extend the lease on a lock by its original TTL')
     .action((name: string, token: number, options: HttpOption) =>
       wiring.local(renew, (io, json) => lockRenew(io, json, name, token, options)),
     )
   wiring.example(renew, 'millrace lock renew report 7')
   const release = command('release <name>')
-    .argument('<token>', 'as acquire has printed it, or get shows it', parseCount)
+    .argument('<token>', 'the fencing token printed by `lock acquire` or `lock get`', parseCount)
     .description('release a lock')
     .action((name: string, token: number, options: HttpOption) =>
       wiring.local(release, (io, json) => lockRelease(io, json, name, token, options)),
     )
+  wiring.details(
+    release,
+    'To force the release of a lock whose holder has crashed, use the token shown by `lock get`.',
+  )
   wiring.example(release, 'millrace lock release report 7')
   const get = command('get <name...>')
-    .description('show who holds locks')
+    .description('show the current holders of locks')
     .action((names: string[], options: HttpOption) =>
       wiring.local(get, (io, json) => lockGet(io, json, names, options)),
     )
   wiring.example(get, 'millrace lock get report')
   const list = command('list')
     .alias('ls')
-    .description('list the locks that are held')
-    .option('--prefix <text>', 'only those whose names begin with it', '')
-    .option('--count <number>', 'show so many at most', parseCount, 100)
+    .description('list the locks that are currently held')
+    .option('--prefix <text>', 'list only locks whose name starts with this prefix', '')
+    .option('--count <count>', 'maximum number of locks to list', parseCount, 100)
     .action((options: ListOptions) => wiring.local(list, (io, json) => lockList(io, json, options)))
   wiring.example(list, 'millrace lock list')
   const watch = command('watch <name>')
-    .description('show who holds a lock, whenever that changes')
+    .description('print the holders of a lock each time they change')
     .action((name: string, options: HttpOption) =>
       wiring.local(watch, (io, json) => lockWatch(io, json, name, options)),
     )

@@ -27,23 +27,28 @@ async function scheduleBackfill(
   const endMs = until === undefined ? io.environment.wallMs() : momentOf(until, clocks, '--until')
   if (startMs >= endMs)
     throw new CliError(
-      until === undefined ? `--from is not past yet: ${from}` : `--from must be before --until, not ${from}`,
+      until === undefined
+        ? `--from must be in the past, got ${from}`
+        : `--from (${from}) must be earlier than --until (${until})`,
       EXIT_USAGE,
     )
   const times = { start: new Date(startMs).toISOString(), end: new Date(endMs).toISOString() }
   const answer = rightOf(await http.askJson('POST', schedulePath(id, '/backfill'), times))
   const { runs } = answer as { readonly runs: number }
   if (json) await io.out(`${JSON.stringify(answer)}\n`)
-  else io.note(`${runs} ${runs === 1 ? 'run' : 'runs'}`)
+  else io.note(`backfilling ${runs} ${runs === 1 ? 'run' : 'runs'} of schedule ${id}`)
   return EXIT_OK
 }
 
 /** The `schedule backfill` command, of which `command` has the name and the options of all its like. */
 export function scheduleBackfillCommand(command: Command, wiring: Wiring): void {
   command
-    .description('have a schedule run for times that are past')
-    .requiredOption('--from <time>', 'the first time')
-    .option('--until <time>', 'nothing runs from then on (default: now)')
+    .description('run a schedule for a past time range')
+    .requiredOption(
+      '--from <time>',
+      "start of the range, inclusive; in the schedule's time zone unless it has an offset",
+    )
+    .option('--until <time>', 'end of the range, exclusive (default: now)')
     .action((id: string, options: BackfillOptions) =>
       wiring.local(command, (io, json) => scheduleBackfill(io, json, id, options)),
     )

@@ -22,31 +22,31 @@ interface Deed {
 const DEEDS: readonly Deed[] = [
   {
     name: 'trigger',
-    description: 'have schedules run now',
+    description: 'run schedules now, even if they are paused',
     method: 'POST',
     path: '/trigger',
-    told: (_, answer) => `run ${(answer as { readonly run_id: string }).run_id}`,
+    told: (_, answer) => `triggered run ${(answer as { readonly run_id: string }).run_id}`,
   },
   {
     name: 'pause',
-    description: 'have schedules run no more until they are resumed',
+    description: 'pause schedules until they are resumed',
     method: 'POST',
     path: '/pause',
-    told: (id) => `paused ${id}`,
+    told: (id) => `paused schedule ${id}`,
   },
   {
     name: 'resume',
-    description: 'have paused schedules run again, from now on',
+    description: 'resume paused schedules, skipping the runs that were due during the pause',
     method: 'POST',
     path: '/resume',
-    told: (id, answer) => `resumed ${id}, next run: ${nextText(answer as ShownSchedule)}`,
+    told: (id, answer) => `resumed schedule ${id}, next run: ${nextText(answer as ShownSchedule)}`,
   },
   {
     name: 'delete',
     description: 'delete schedules',
     method: 'DELETE',
     path: '',
-    told: (id) => `deleted ${id}`,
+    told: (id) => `deleted schedule ${id}`,
     order: dependentsFirst,
   },
 ]

@@ -31,12 +31,12 @@ async function scheduleExplain(
   const schedule = scheduleOf(pattern, options)
   const { zone, timetable } = schedule
   if (timetable.kind !== 'cron') {
-    io.note(`${pattern} does not follow the clocks: nothing happens to it when they change`)
+    io.note(`${pattern} does not use local time, so daylight saving time does not affect it`)
     return EXIT_OK
   }
   const year = given ?? Number(localTime(zone, io.environment.wallMs()).slice(0, 4))
   if (year < YEAR_MIN || year > YEAR_MAX)
-    throw new CliError(`--year goes from ${YEAR_MIN} to ${YEAR_MAX}`, EXIT_USAGE)
+    throw new CliError(`--year must be between ${YEAR_MIN} and ${YEAR_MAX}, got ${year}`, EXIT_USAGE)
   const beginMs = (one: number) => zone.firstAt(Date.UTC(one, 0, 1) / 1_000) * 1_000
   const changes = clockChanges(zone, beginMs(year) - 1_000, beginMs(year + 1) - 1)
   const rows: string[][] = []
@@ -51,17 +51,17 @@ async function scheduleExplain(
         `${JSON.stringify({ utc: utcTime(atS * 1_000), from, to, times, ...Object.fromEntries(said) })}\n`,
       )
     }
-    const told = runs.map(([, times]) => (touched.length === 0 ? 'as ever' : textOf(zone, change, times)))
+    const told = runs.map(([, times]) => (touched.length === 0 ? 'unaffected' : textOf(zone, change, times)))
     const date = wallText(change.fromWallS).slice(0, 10)
     rows.push([date, changeText(change), shortList(touched.map(timeOfDay)) || '-', ...told])
   }
   if (json) return EXIT_OK
   if (rows.length === 0)
     io.note(
-      `the clocks of ${zone.name} do not change in ${year}${zone.name === 'UTC' ? ': --zone names a place' : ''}`,
+      `time zone ${zone.name} has no clock changes in ${year}${zone.name === 'UTC' ? '; use --zone to choose another time zone' : ''}`,
     )
   else {
-    const heading = ['DATE', 'CLOCKS GO FROM', 'TIMES BETWEEN', ...DST_MODES.map((dst) => dst.toUpperCase())]
+    const heading = ['DATE', 'CLOCK CHANGE', 'AFFECTED TIMES', ...DST_MODES.map((dst) => dst.toUpperCase())]
     const columns = heading.map((title, index) => ({ title, name: index === 0 }))
     await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.colourOut }))
   }
@@ -86,8 +86,8 @@ function textOf(zone: TimeZone, { atS }: ClockChange, runs: readonly number[]): 
 /** The `schedule explain-dst` command. */
 export function scheduleExplainCommand(group: Command, wiring: Wiring): void {
   const command = withPatternOptions(group.command('explain-dst <pattern...>'))
-    .description('show what happens to a schedule when clocks change')
-    .option('--year <year>', 'the changes of that year (default: this one)', parseCount)
+    .description('show how daylight saving time changes affect a cron pattern')
+    .option('--year <year>', 'the year to examine (default: the current year)', parseCount)
     .action((words: string[], options: ExplainOptions) =>
       wiring.local(command, (io, json) => scheduleExplain(io, json, words.join(' '), options)),
     )

@@ -59,7 +59,7 @@ async function scheduleList(
     })
     await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   }
-  if (hasMore) io.note(`there are more: --count shows more than ${count}`)
+  if (hasMore) io.note(`showing the first ${count} schedules; use --count to show more`)
   return EXIT_OK
 }
 
@@ -97,7 +97,7 @@ async function scheduleNext(
     readonly runs: readonly { readonly due: string }[]
   }
   for (const run of runs) await io.out(`${json ? JSON.stringify(run) : run.due}\n`)
-  if (runs.length === 0 && !json) io.note('it does not run by itself any more')
+  if (runs.length === 0 && !json) io.note(`schedule ${id} has no upcoming runs`)
   return EXIT_OK
 }
 
@@ -151,27 +151,27 @@ export function scheduleListCommands(begin: (words: string) => Command, wiring: 
   const list = begin('list')
     .alias('ls')
     .description('list schedules')
-    .option('--prefix <text>', 'only those whose names begin with it', '')
-    .option('--count <number>', 'show so many at most', parseCount, 100)
+    .option('--prefix <text>', 'list only schedules whose name starts with this prefix', '')
+    .option('--count <count>', 'maximum number of schedules to list', parseCount, 100)
     .action((options: ListOptions) => wiring.local(list, (io, json) => scheduleList(io, json, options)))
   wiring.example(list, 'millrace schedule list')
   const get = begin('get <name...>')
-    .description('show all about schedules')
+    .description('show the definition and state of schedules')
     .action((ids: string[], options: HttpOption) =>
       wiring.local(get, (io, json) => scheduleGet(io, json, ids, options)),
     )
   wiring.example(get, 'millrace schedule get report')
   const next = begin('next <name>')
-    .description('show when a schedule of the broker runs next')
-    .option('--count <number>', 'so many runs', parseCount, 10)
+    .description('show the next run times of an existing schedule')
+    .option('--count <count>', 'number of run times to show', parseCount, 10)
     .action((id: string, options: NextOptions) =>
       wiring.local(next, (io, json) => scheduleNext(io, json, id, options)),
     )
   wiring.example(next, 'millrace schedule next report --count 3')
   const runs = begin('runs [name]')
-    .description('list the last runs of schedules')
-    .option('--count <number>', 'show so many at most', parseCount, 100)
-    .addOption(new Option('--state <state>', 'only those that are in this state').choices(RUN_STATES))
+    .description('list the recent and unfinished runs of one schedule or of all schedules')
+    .option('--count <count>', 'maximum number of runs to list', parseCount, 100)
+    .addOption(new Option('--state <state>', 'list only runs in this state').choices(RUN_STATES))
     .action((id: string | undefined, options: RunsOptions) =>
       wiring.local(runs, (io, json) => scheduleRuns(io, json, id, options)),
     )

@@ -57,9 +57,9 @@ async function schedulePreview(
     name: title !== 'NOTE',
   }))
   if (rows.length > 0) await io.out(renderTable(titles, rows, { columns: io.columns, colour: io.colourOut }))
-  if (schedule.timetable.kind === 'manual') io.note('it runs only when somebody has it run')
+  if (schedule.timetable.kind === 'manual') io.note('a @manually schedule runs only when it is triggered')
   else if (rows.length < count)
-    io.note(`${rows.length === 0 ? 'it does not run any more' : 'that was the last run'}`)
+    io.note(rows.length === 0 ? 'the pattern has no upcoming runs' : 'the pattern has no further runs')
   return EXIT_OK
 }
 
@@ -72,26 +72,31 @@ function clockNotes(schedule: Schedule, lastMs: number, atMs: number): string[] 
   for (const change of clockChanges(zone, lastMs, atMs)) {
     const leftOut = change.fromWallS < change.toWallS ? touchedTimes(schedule, change).map(timeOfDay) : []
     if (leftOut.length === 0) continue
-    const clocks = `clocks go from ${changeText(change)}`
+    const clocks = `clocks change from ${changeText(change)}`
     const isMadeGood = runsOnceADay(schedule) && change.atS === atS
-    notes.push(`${isMadeGood ? 'for' : 'without'} ${shortList(leftOut)}: ${clocks}`)
+    notes.push(`${isMadeGood ? 'moved from' : 'skipped'} ${shortList(leftOut)}: ${clocks}`)
   }
   const { endS, offsetS, shownS } = zone.stretchAt(atS)
   const wallS = atS + offsetS
-  if (wallS < shownS) notes.push(`the second ${timeOfDay(wallS)} of two`)
-  else if (wallS >= endS + zone.stretchAt(endS).offsetS) notes.push(`the first ${timeOfDay(wallS)} of two`)
+  if (wallS < shownS) notes.push(`${timeOfDay(wallS)} occurs twice; this is the second`)
+  else if (wallS >= endS + zone.stretchAt(endS).offsetS)
+    notes.push(`${timeOfDay(wallS)} occurs twice; this is the first`)
   return notes
 }
 
 /** The `schedule preview` command. */
 export function schedulePreviewCommand(group: Command, wiring: Wiring): void {
   const command = withTimesOptions(withPatternOptions(group.command('preview <pattern...>')))
-    .description('show when a schedule runs next')
-    .option('--count <count>', `so many runs (default: ${COUNT_DEFAULT})`, parseCount)
-    .option('--from <time>', 'the runs from then on (default: now)')
+    .description('show the next run times of a cron pattern; needs no broker')
+    .option('--count <count>', `number of run times to show (default: ${COUNT_DEFAULT})`, parseCount)
+    .option('--from <time>', 'show run times starting at this time (default: now)')
     .action((words: string[], options: PreviewOptions) =>
       wiring.local(command, (io, json) => schedulePreview(io, json, words.join(' '), options)),
     )
+  wiring.details(
+    command,
+    "Quote the pattern so that the shell does not expand *. A time without an offset, such as 2026-03-28T12:00, is read in the pattern's time zone.",
+  )
   wiring.example(
     command,
     "millrace schedule preview '30 2 * * MON-FRI' --zone Europe/Berlin --count 10",

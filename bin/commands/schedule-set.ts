@@ -62,7 +62,7 @@ async function scheduleSet(
   if (json) await io.out(`${JSON.stringify(shown)}\n`)
   else
     io.note(
-      `set ${id}, next run: ${nextText(shown!)}${isOver(shown!) ? ', since all its times are past' : ''}`,
+      `saved schedule ${id}, next run: ${nextText(shown!)}${isOver(shown!) ? ' (all of its run times are in the past)' : ''}`,
     )
   return EXIT_OK
 }
@@ -90,7 +90,7 @@ function definitionOf(id: string, pattern: string, options: SetOptions): Definit
   } = options
   if ([topic, webhook, worker].filter((one) => one !== undefined).length !== 1)
     throw new CliError(
-      'name either the topic to write to, by --topic, the webhook that is called, by --webhook, or who does it, by --worker',
+      'a schedule needs exactly one target: specify --topic, --webhook or --worker',
       EXIT_USAGE,
     )
   const timetable = scheduleOf(pattern, { ...options, name: id })
@@ -127,7 +127,10 @@ function dependenciesOf(options: SetOptions): Dependencies | undefined {
   const all = options.after?.map((text) => {
     const [id, on] = text.split(':') as [string, ...Outcome[]]
     if (on !== undefined && !OUTCOMES.includes(on))
-      throw new CliError(`behind the colon of --after stands ${OUTCOMES.join(', ')}, not '${on}'`, EXIT_USAGE)
+      throw new CliError(
+        `invalid outcome '${on}' in --after ${text}: expected one of ${OUTCOMES.join(', ')}`,
+        EXIT_USAGE,
+      )
     return { id, ...(on === undefined ? {} : { on }) }
   })
   return all && (options.any === true ? { any: all } : { all })
@@ -152,7 +155,7 @@ async function scheduleImport(io: Io, json: boolean, file: string, options: Chan
     if (json) for (const one of shown) await io.out(`${JSON.stringify(one)}\n`)
     from = end
   }
-  if (!json) io.note(`${lines.length} ${lines.length === 1 ? 'schedule' : 'schedules'} set`)
+  if (!json) io.note(`imported ${lines.length} ${lines.length === 1 ? 'schedule' : 'schedules'}`)
   return EXIT_OK
 }
 
@@ -171,47 +174,75 @@ function objectOf(line: string, place: string): object {
   } catch {
     // Told below.
   }
-  throw new CliError(`${place} is no schedule: it must be an object of JSON`)
+  throw new CliError(`${place} is not a valid schedule: expected one JSON object per line`)
 }
 
 /** The `schedule set` command, of which `command` has the name and the options of all its like. */
 export function scheduleSetCommand(command: Command, wiring: Wiring): void {
   const misfire = new Option(
     '--misfire <policy>',
-    'which runs are made good that could not be in time (default: fire_once)',
+    'how to catch up on runs missed while no broker was available (default: fire_once)',
   ).choices(MISFIRE_POLICIES)
   const overlap = new Option(
     '--overlap <policy>',
-    'what happens to a run that begins while the one before is not over (default: skip)',
+    'what to do if a run is due while the previous run is unfinished (default: skip)',
   ).choices(OVERLAP_POLICIES)
   withTimesOptions(withZoneOption(command))
-    .description('make a schedule, or put another in its place')
-    .option('--topic <name>', 'the topic that each run writes a record to')
-    .option('--webhook <name>', 'or the webhook that gets it')
-    .option('--worker <name>', 'or the name under which workers ask for the runs that they do')
+    .description('create or replace a schedule')
+    .option('--topic <name>', 'write a record to this topic on each run')
+    .option('--webhook <name>', 'send a record to this webhook on each run')
+    .option('--worker <name>', 'queue each run for the workers that use this name (see `schedule worker`)')
     .option(
-      '--lease <length>',
-      'a record is written again unless its reader ends the run in time',
+      '--lease <duration>',
+      "with --topic: retry the run unless the record's consumer completes or renews it within this time",
       parseLength,
     )
-    .option('--key <text>', 'the key of the record')
-    .option('--value <text>', 'the value of the record')
-    .option('--header <name=value>', 'a header of the record; repeatable', collectPair)
+    .option('--key <text>', 'key of the record that each run writes')
+    .option('--value <text>', 'value of the record that each run writes, or the input for a worker')
+    .option(
+      '--header <name=value>',
+      'add a header to the record that each run writes; repeatable',
+      collectPair,
+    )
     .addOption(misfire)
-    .option('--misfire-window <length>', 'with window: those that are late by no more than this', parseLength)
-    .option('--misfire-max <count>', 'the most that are made good (default: 100)', parseCount)
-    .addOption(overlap)
-    .option('--priority <number>', 'workers get runs of a higher one first: 0 to 9', parseWhole)
-    .option('--attempts <count>', 'the most tries of a run (default: 3)', parseCount)
     .option(
-      '--retry-delay <length>',
-      'the pause behind the first try, which doubles (default: 10s)',
+      '--misfire-window <duration>',
+      'with --misfire window: catch up only on runs that are at most this late (default: 366d)',
       parseLength,
     )
-    .option('--deadline <length>', 'the time in which a run has to be over', parseLength)
-    .option('--dead-letter <topic>', 'the topic for runs that have failed for good')
-    .option('--after <name>', 'it runs when that schedule has, or NAME:failure; repeatable', collectNames)
-    .option('--any', 'it runs after the first of them, and not after all')
+    .option(
+      '--misfire-max <count>',
+      'maximum number of missed runs to catch up on (default: 100)',
+      parseCount,
+    )
+    .addOption(overlap)
+    .option(
+      '--priority <number>',
+      'run priority from 0 to 9; workers receive higher priorities first (default: 0)',
+      parseWhole,
+    )
+    .option(
+      '--attempts <count>',
+      'maximum number of attempts per run, including the first (default: 3)',
+      parseCount,
+    )
+    .option(
+      '--retry-delay <duration>',
+      'delay before the first retry of a failed run; doubles with each retry (default: 10s)',
+      parseLength,
+    )
+    .option(
+      '--deadline <duration>',
+      'fail a run that has not finished within this time, including retries',
+      parseLength,
+    )
+    .option('--dead-letter <topic>', 'dead-letter topic for runs that fail permanently')
+    .option(
+      '--after <name>',
+      'run after this schedule succeeds; append :failure or :completion for other outcomes; repeatable',
+      collectNames,
+    )
+    .option('--any', 'run as soon as any one of the --after schedules finishes, instead of waiting for all')
     .action((id: string, words: string[], options: SetOptions) =>
       wiring.local(command, (io, json) => {
         // One that runs after others has no times of its own.
@@ -219,6 +250,11 @@ export function scheduleSetCommand(command: Command, wiring: Wiring): void {
         return scheduleSet(io, json, id, pattern, options)
       }),
     )
+  wiring.details(
+    command,
+    'The pattern is a cron expression, or a shorthand such as @daily, @every 90m, @at <time> or @manually. Quote it so that the shell does not expand *. With --after, omit the pattern.',
+    'Specify exactly one of --topic, --webhook and --worker. The options --overlap, --priority, --attempts, --retry-delay and --deadline require --worker or --lease.',
+  )
   wiring.example(
     command,
     "millrace schedule set report '30 2 * * MON-FRI' --zone Europe/Berlin --topic jobs --value report",
@@ -231,9 +267,13 @@ export function scheduleSetCommand(command: Command, wiring: Wiring): void {
 /** The `schedule import` command, of which `command` has the name and the options of all its like. */
 export function scheduleImportCommand(command: Command, wiring: Wiring): void {
   command
-    .description('make the schedules of a file, one an object a line')
+    .description('create or replace schedules from a JSON Lines file, as printed by `schedule list --json`')
     .action((file: string, options: ChangeOptions) =>
       wiring.local(command, (io, json) => scheduleImport(io, json, file, options)),
     )
+  wiring.details(
+    command,
+    'Schedules are saved in batches of up to 200. Each batch is atomic; the file as a whole is not.',
+  )
   wiring.example(command, 'millrace schedule import schedules.jsonl')
 }

@@ -80,7 +80,7 @@ describe('millrace schedule worker', () => {
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
     const { io, environment, exitCode } = begin('a', 'exit 0', url)
     expect(await advanceUntilSettled(environment, exitCode)).toBe(0)
-    expect(io.notes).toEqual(['waits for runs of the worker a', 'a@b completed'])
+    expect(io.notes).toEqual(['worker a is waiting for scheduled runs', 'a@b completed'])
     expect(asked).toEqual(['take', 'take', 'take', 'take', 'complete', 'complete'])
     await new Promise((resolve) => server.close(resolve))
     expect(await begin('a', 'exit 0', url).exitCode).toBe(4)

@@ -46,7 +46,7 @@ async function scheduleWorker(
   const stop = new AbortController()
   const unsubscribe = io.onInterrupt(() => stop.abort())
   const worker = new Worker(io, new BrokerHttp(io, options), lease, stop.signal)
-  if (!json) io.note(`waits for runs of the worker ${name}`)
+  if (!json) io.note(`worker ${name} is waiting for scheduled runs`)
   try {
     for (let done = 0; done < count; done++) {
       const run = await worker.take(name)
@@ -209,20 +209,31 @@ class LeaseKeeper {
 /** The `schedule worker` command, of which `command` has the name and the options of all its like. */
 export function scheduleWorkerCommand(command: Command, wiring: Wiring): void {
   command
-    .description('do the runs of a worker, each by a program')
-    .requiredOption('--run <command>', 'the line that the shell runs for each')
+    .description('start a worker that executes a shell command for each scheduled run')
+    .requiredOption(
+      '--run <command>',
+      "shell command to execute for each run; receives the schedule's value on stdin",
+    )
     .addOption(
-      new Option('--lease <length>', 'the time after which others get a run that this one does not renew')
+      new Option(
+        '--lease <duration>',
+        'lease duration; if this worker stops renewing the lease, another worker can retry the run',
+      )
         .argParser(parseLength)
         .default(30_000, '30s'),
     )
     .addOption(
-      new Option('--count <number>', 'end after so many runs')
+      new Option('--count <count>', 'exit after this many runs')
         .argParser(parseCount)
-        .default(Number.POSITIVE_INFINITY, 'never'),
+        .default(Number.POSITIVE_INFINITY, 'no limit'),
     )
     .action((worker: string, options: WorkerOptions) =>
       wiring.local(command, (io, json) => scheduleWorker(io, json, worker, options)),
     )
+  wiring.details(
+    command,
+    'The worker executes one run at a time. Start it on several hosts to share the work. Exit code 0 completes the run; any other exit code fails the attempt.',
+    'The command receives MILLRACE_RUN_ID, MILLRACE_SCHEDULE_ID, MILLRACE_SCHEDULED_FOR, MILLRACE_RUN_ATTEMPT and MILLRACE_RUN_TOKEN in its environment.',
+  )
   wiring.example(command, "millrace schedule worker reports --run './make-report'")
 }

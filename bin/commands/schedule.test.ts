@@ -28,10 +28,10 @@ describe('schedule preview', () => {
   })
 
   it.each([
-    ['vixie', '30 2 * * *', '2026-03-29', ['for 02:30: clocks go from 02:00 to 03:00']],
-    ['skip', '30 2 * * *', '2026-03-29', ['without 02:30: clocks go from 02:00 to 03:00']],
-    ['literal', '30 2 * * *', '2026-10-25', ['the first 02:30 of two']],
-    ['literal', '30 2 * * *', '2026-10-25T00:45Z', ['the second 02:30 of two']],
+    ['vixie', '30 2 * * *', '2026-03-29', ['moved from 02:30: clocks change from 02:00 to 03:00']],
+    ['skip', '30 2 * * *', '2026-03-29', ['skipped 02:30: clocks change from 02:00 to 03:00']],
+    ['literal', '30 2 * * *', '2026-10-25', ['02:30 occurs twice; this is the first']],
+    ['literal', '30 2 * * *', '2026-10-25T00:45Z', ['02:30 occurs twice; this is the second']],
     ['vixie', '30 2 * * *', '2026-10-26', []],
   ])('tells what changes of the clocks do: %s, %s from %s', async (dst, pattern, from, notes) => {
     const where = ['--zone', 'Europe/Berlin', '--from', from]
@@ -56,19 +56,22 @@ describe('schedule preview', () => {
   })
 
   it.each([
-    [['@at 2026-01-01T00:00:00Z'], 'it does not run any more'],
-    [['@at 2027-01-01T00:00:00Z'], 'that was the last run'],
-    [['@at', '2027-01-01T00:00:00Z'], 'that was the last run'],
-    [['@manually'], 'it runs only when somebody has it run'],
+    [['@at 2026-01-01T00:00:00Z'], 'the pattern has no upcoming runs'],
+    [['@at 2027-01-01T00:00:00Z'], 'the pattern has no further runs'],
+    [['@at', '2027-01-01T00:00:00Z'], 'the pattern has no further runs'],
+    [['@manually'], 'a @manually schedule runs only when it is triggered'],
   ])('says of %s that %s', async (words, note) => {
     const said = await say('preview', ...words)
     expect(said).toMatchObject({ exitCode: 0, notes: [note] })
   })
 
   it.each([
-    [['75 2 * * *'], "the minute is a number from 0 to 59, not 75 (at character 1 of '75 2 * * *')"],
-    [['@daily', '--from', 'tomorrow'], '--from takes a time such as 2026-03-28 or 2026-03-28T12:00Z'],
-    [['@daily', '--jitter', '5'], '--jitter takes a duration such as 30s or 5m'],
+    [['75 2 * * *'], "the minute must be a number from 0 to 59, got 75 (at character 1 of '75 2 * * *')"],
+    [
+      ['@daily', '--from', 'tomorrow'],
+      "invalid --from 'tomorrow': expected a time such as 2026-03-28 or 2026-03-28T12:00Z",
+    ],
+    [['@daily', '--jitter', '5'], "invalid --jitter '5': expected a duration such as 30s or 5m"],
     [['@daily', '--dst', 'never'], 'Allowed choices are vixie, skip, literal'],
   ])('refuses %s with what to do', async (words, message) => {
     const said = await say('preview', ...words)
@@ -81,9 +84,9 @@ describe('schedule explain-dst', () => {
   it('shows what each mode does when clocks change, of this year if none is said', async () => {
     const said = await say('explain-dst', '30 1,2 * * *', '--zone', 'America/New_York')
     expect(said.lines).toEqual([
-      'DATE        CLOCKS GO FROM  TIMES BETWEEN  VIXIE  SKIP    LITERAL',
-      '2026-03-08  02:00 to 03:00  02:30          03:00  no run  no run',
-      '2026-11-01  02:00 to 01:00  01:30          01:30  01:30   01:30, again 01:30',
+      'DATE        CLOCK CHANGE    AFFECTED TIMES  VIXIE  SKIP    LITERAL',
+      '2026-03-08  02:00 to 03:00  02:30           03:00  no run  no run',
+      '2026-11-01  02:00 to 01:00  01:30           01:30  01:30   01:30, again 01:30',
     ])
   })
 
@@ -101,8 +104,8 @@ describe('schedule explain-dst', () => {
   })
 
   it.each([
-    [['@daily', '--zone', 'Asia/Tokyo'], 'the clocks of Asia/Tokyo do not change in 2026'],
-    [['@every 1h'], '@every 1h does not follow the clocks: nothing happens to it when they change'],
+    [['@daily', '--zone', 'Asia/Tokyo'], 'time zone Asia/Tokyo has no clock changes in 2026'],
+    [['@every 1h'], '@every 1h does not use local time, so daylight saving time does not affect it'],
   ])('says of %s that nothing happens', async (words, note) => {
     expect(await say('explain-dst', ...words)).toEqual({ exitCode: 0, notes: [note], lines: [] })
   })
@@ -119,11 +122,11 @@ describe('schedules of a broker', () => {
 
   it('are set, shown, paused, triggered and deleted', async () => {
     expect((await sayTheBroker('list')).notes).toEqual(['no schedules'])
-    expect((await sayTheBroker('runs tea')).notes).toEqual(['error: there is no schedule tea'])
+    expect((await sayTheBroker('runs tea')).notes).toEqual(['error: schedule tea does not exist'])
     const times = "--zone Asia/Tokyo --start '2199-01-01 00:00' --jitter 1m --exclude 2199-01-02 --limit 3"
     const record = '--topic jobs --key k --value v --header a=b --misfire window --misfire-window 1h'
     expect((await sayTheBroker(`set tea '0 9 * * *' ${times} ${record}`)).notes).toEqual([
-      'set tea, next run: 2199-01-01T00:00:00.000Z',
+      'saved schedule tea, next run: 2199-01-01T00:00:00.000Z',
     ])
     expect(jsonOf(await sayTheBroker('get tea --json'))).toMatchObject([
       {
@@ -144,51 +147,59 @@ describe('schedules of a broker', () => {
       '2199-01-03T00',
       '2199-01-04T00',
     ])
-    expect((await sayTheBroker('pause tea')).notes).toEqual(['paused tea'])
+    expect((await sayTheBroker('pause tea')).notes).toEqual(['paused schedule tea'])
     expect((await sayTheBroker('list')).lines[1]).toMatch(/^tea +0 9 .* paused$/)
     expect((await sayTheBroker('resume tea')).notes).toEqual([
-      'resumed tea, next run: 2199-01-01T00:00:00.000Z',
+      'resumed schedule tea, next run: 2199-01-01T00:00:00.000Z',
     ])
-    expect((await sayTheBroker('trigger tea')).notes[0]).toMatch(/^run tea@20/)
+    expect((await sayTheBroker('trigger tea')).notes[0]).toMatch(/^triggered run tea@20/)
     await sayTheBroker('set old @yearly --zone Asia/Tokyo --topic jobs')
-    expect((await sayTheBroker('backfill old --from 2020-01-01 --until 2021-01-01')).notes).toEqual(['1 run'])
+    expect((await sayTheBroker('backfill old --from 2020-01-01 --until 2021-01-01')).notes).toEqual([
+      'backfilling 1 run of schedule old',
+    ])
     while ((await sayTheBroker('runs old')).lines.length < 2);
     expect((await sayTheBroker('runs old')).lines[1]).toContain('old       2019-12-31T15:00:00.000Z')
     expect((await sayTheBroker('runs')).lines).toHaveLength(3)
-    expect((await sayTheBroker('delete old')).notes).toEqual(['deleted old'])
-    expect((await sayTheBroker('delete tea')).notes).toEqual(['deleted tea'])
+    expect((await sayTheBroker('delete old')).notes).toEqual(['deleted schedule old'])
+    expect((await sayTheBroker('delete tea')).notes).toEqual(['deleted schedule tea'])
     expect(await sayTheBroker('delete tea')).toMatchObject({
       exitCode: 3,
-      notes: ['error: there is no schedule tea'],
+      notes: ['error: schedule tea does not exist'],
     })
   })
 
   it('are deleted together where one depends on the other, or none of them where one is not there', async () => {
     for (const words of ['s1 @manually', 's2 @manually', 'dep --after s1'])
       await sayTheBroker(`set ${words} --topic jobs`)
-    expect((await sayTheBroker('delete s1')).notes[0]).toContain('dep depends on s1')
-    expect((await sayTheBroker('delete s1 nosuch dep')).notes).toEqual(['error: there is no schedule nosuch'])
+    expect((await sayTheBroker('delete s1')).notes[0]).toContain(
+      'cannot delete schedule s1 because dep depends on it',
+    )
+    expect((await sayTheBroker('delete s1 nosuch dep')).notes).toEqual([
+      'error: schedule nosuch does not exist',
+    ])
     expect((await sayTheBroker('delete s1 s2 dep')).notes).toEqual([
-      'deleted s2',
-      'deleted dep',
-      'deleted s1',
+      'deleted schedule s2',
+      'deleted schedule dep',
+      'deleted schedule s1',
     ])
   })
 
   it('say what is wrong with times that are past, or are not yet', async () => {
     expect((await sayTheBroker("set once '@at 2020-01-01T00:00:00Z' --topic jobs")).notes).toEqual([
-      'set once, next run: never, since all its times are past',
+      'saved schedule once, next run: never (all of its run times are in the past)',
     ])
     expect((await sayTheBroker('set once @manually --topic jobs')).notes).toEqual([
-      'set once, next run: never',
+      'saved schedule once, next run: never',
     ])
     const fill = (times: string) => sayTheBroker(`backfill once ${times}`)
     expect(await fill('--from 2021-01-01 --until 2020-01-01')).toMatchObject({
       exitCode: 2,
-      notes: ['error: --from must be before --until, not 2021-01-01'],
+      notes: ['error: --from (2021-01-01) must be earlier than --until (2020-01-01)'],
     })
-    expect((await fill('--from 2199-01-01')).notes).toEqual(['error: --from is not past yet: 2199-01-01'])
-    expect((await sayTheBroker('runs nosuch')).notes).toEqual(['error: there is no schedule nosuch'])
+    expect((await fill('--from 2199-01-01')).notes).toEqual([
+      'error: --from must be in the past, got 2199-01-01',
+    ])
+    expect((await sayTheBroker('runs nosuch')).notes).toEqual(['error: schedule nosuch does not exist'])
     await sayTheBroker('delete once')
   })
 
@@ -199,7 +210,7 @@ describe('schedules of a broker', () => {
       { target: { topic: 'jobs', lease_ms: 60_000 }, retry: { attempts: 2 } },
     ])
     expect((await sayTheBroker('set second --topic jobs --after first:completion --any')).notes).toEqual([
-      'set second, next run: after others',
+      'saved schedule second, next run: after its dependencies',
     ])
     expect(jsonOf(await sayTheBroker('get second --json'))).toMatchObject([
       { pattern: '@manually', depends_on: { any: [{ id: 'first', on: 'completion' }] } },
@@ -207,7 +218,7 @@ describe('schedules of a broker', () => {
     await sayTheBroker('trigger first')
     while ((await sayTheBroker('runs second')).lines.length < 2);
     expect((await sayTheBroker('delete first')).notes).toEqual([
-      'error: second depends on first: delete or change it before',
+      'error: cannot delete schedule first because second depends on it: delete or change second first',
     ])
     await sayTheBroker('delete second first')
     expect((await sayTheBroker('set second --topic jobs --after first:soon')).exitCode).toBe(2)
@@ -220,14 +231,14 @@ describe('schedules of a broker', () => {
       JSON.stringify({ id: `s${index}`, pattern: '@yearly', target: { topic: 'jobs' } }),
     )
     await writeFile(file, lines.join('\n'))
-    expect((await sayTheBroker(`import ${file}`)).notes).toEqual(['250 schedules set'])
+    expect((await sayTheBroker(`import ${file}`)).notes).toEqual(['imported 250 schedules'])
     const listed = await sayTheBroker('list --count 240 --json')
-    expect(listed.notes).toEqual(['there are more: --count shows more than 240'])
+    expect(listed.notes).toEqual(['showing the first 240 schedules; use --count to show more'])
     await writeFile(file, listed.out)
-    expect((await sayTheBroker(`import ${file}`)).notes).toEqual(['240 schedules set'])
+    expect((await sayTheBroker(`import ${file}`)).notes).toEqual(['imported 240 schedules'])
     await writeFile(file, 'tea')
     expect((await sayTheBroker(`import ${file}`)).notes).toEqual([
-      `error: line 1 of ${file} is no schedule: it must be an object of JSON`,
+      `error: line 1 of ${file} is not a valid schedule: expected one JSON object per line`,
     ])
   })
 
@@ -239,13 +250,17 @@ describe('schedules of a broker', () => {
     const line = `'(cat; echo " $MILLRACE_SCHEDULE_ID $MILLRACE_RUN_TOKEN") >> ${out}'`
     const done = await sayTheBroker(`worker jobs --run ${line} --count 1`)
     const completed = expect.stringMatching(/^job@20\S+ completed$/)
-    expect([done.exitCode, ...done.notes]).toEqual([0, 'waits for runs of the worker jobs', completed])
+    expect([done.exitCode, ...done.notes]).toEqual([
+      0,
+      'worker jobs is waiting for scheduled runs',
+      completed,
+    ])
     expect(await readFile(out, 'utf8')).toMatch(/^tea job \d+\n$/)
     expect((await sayTheBroker("worker jobs --run 'exit 3' --count 1")).notes[1]).toMatch(/ failed$/)
     expect(jsonOf(await sayTheBroker('runs job --json'))).toMatchObject([
       { state: 'failed', error: 'exit code 3' },
       { state: 'completed', error: null },
     ])
-    expect((await sayTheBroker('set job @manually')).notes[0]).toContain('name either the topic')
+    expect((await sayTheBroker('set job @manually')).notes[0]).toContain('needs exactly one target')
   })
 })

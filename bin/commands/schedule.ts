@@ -11,7 +11,7 @@ import { scheduleWorkerCommand } from './schedule-worker.ts'
 
 /** The `schedule` group of commands. */
 export function scheduleCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('schedule').description('schedules: what a broker does when')
+  const group = program.command('schedule').description('manage cron schedules')
   const command = (words: string): Command => withHttpOption(group.command(words))
   const change = (words: string): Command => withLockOptions(command(words))
   scheduleSetCommand(change('set <name> [pattern...]'), wiring)

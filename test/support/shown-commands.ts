@@ -18,7 +18,7 @@ const ADDRESS = 'http://127.0.0.1:9644'
 const CURL = /^curl -s(?: -X (\w+))?((?: -H '[\w-]+: [^']*')*)(?: --json '(.*)')? '?([^\s']+)'?$/
 const HEADER = /-H '([\w-]+): ([^']*)'/g
 const PROGRAM = /^node (\S+) &$/
-const MILLRACE = /^(?:echo '(.*)' \| )?millrace (.*)$/
+const MILLRACE = /^(?:echo '(.*)' \| )?(?:\.\/)?millrace (.*)$/
 
 const RECEIVER_PORT = /\b9700\b/g
 /** Shows what comes of other commands in a moment: asked again until there is as much as the page shows. */
@@ -84,10 +84,10 @@ async function answerTo(
 }
 
 /** Runs a program of the page in a folder of the package, so that its name means itself. */
-function startProgram(name: string, page: string, { port }: AskedBroker): Child {
+function startProgram(name: string, page: string, { port, httpUrl }: AskedBroker): Child {
   const [, code] = new RegExp(`^\`\`\`js file=${name}\\n(.*?)^\`\`\``, 'ms').exec(page)!
   const file = join(testDirectory(join(packageRoot, 'dist')), name)
-  writeFileSync(file, code!.replaceAll('127.0.0.1:9092', `127.0.0.1:${port}`))
+  writeFileSync(file, code!.replaceAll('127.0.0.1:9092', `127.0.0.1:${port}`).replaceAll(ADDRESS, httpUrl))
   return new Child(process.execPath, [file])
 }
 
@@ -140,5 +140,5 @@ function lasting(answer: string): string {
         .replace(/[\d.]+m?s$/, 'N')
         .replace(/ +/g, ' '),
     )
-    .replace(/\d replicas? of each$/, 'N replicas of each')
+    .replace(/replication factor \d$/, 'replication factor N')
 }

@@ -23,11 +23,12 @@ export class WaitingRooms {
   #targetFault(name: string, target: string): string | null {
     const fault = topicNameFault(target)
     if (fault !== null) return `delayed.target: ${fault}`
-    if (isReservedTopic(target)) return `delayed.target: ${target} is internal, only the broker writes to it`
+    if (isReservedTopic(target))
+      return `delayed.target cannot be ${target}: only brokers can write to that internal topic`
     const way = [name]
     for (let next: string | null = target; next !== null; next = this.#targetOf(next)) {
       way.push(next)
-      if (next === name) return `delayed.target: records would go round for ever, from ${way.join(' to ')}`
+      if (next === name) return `delayed.target would create a delivery loop: ${way.join(' -> ')}`
     }
     return null
   }

@@ -68,7 +68,11 @@ export function cameBack(record: EffectRecord): CameBack | null {
   const last = headers.at(-1)?.key
   if (last === FIRED_AT) {
     const place = placeOf(String(headers.at(-2)!.value).split('/'))
-    return { record, place, reason: 'the target was deleted before the record was there' }
+    return {
+      record,
+      place,
+      reason: 'the target topic was deleted before the delayed record was written to it',
+    }
   }
   if (last !== REASON) return null
   const [topic, partition, offset, reason] = headers.slice(-4).map(({ value }) => String(value))

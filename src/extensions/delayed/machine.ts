@@ -233,10 +233,10 @@ export class DelayedMachine
 function reasonOf(route: 'no-target' | 'no-topic' | 'needs-key', target: string | null): string {
   switch (route) {
     case 'no-target':
-      return 'the topic has no delayed.target any more'
+      return 'delayed.target was removed from the delay topic'
     case 'no-topic':
-      return `there is no topic ${target}`
+      return `target topic ${target} does not exist`
     case 'needs-key':
-      return `the topic ${target} takes no record without a key`
+      return `target topic ${target} requires a record key`
   }
 }

@@ -2,7 +2,7 @@ import { problemsOf } from '../../base/http-problem.ts'
 
 /** The answer for a problem with delayed records. */
 export const problem = problemsOf({
-  'bad-request': { status: 400, title: 'The request is malformed' },
-  'not-found': { status: 404, title: 'There is nothing of that name' },
-  'not-ready': { status: 503, title: 'What waits cannot be told now' },
+  'bad-request': { status: 400, title: 'Invalid request' },
+  'not-found': { status: 404, title: 'Delay topic or delayed record not found' },
+  'not-ready': { status: 503, title: 'Delayed records are temporarily unavailable' },
 })

@@ -6,6 +6,7 @@ import type { PartitionId } from '../../machine/system/system-machine.ts'
 import { COPIES_TOPIC } from './copied-record.ts'
 import type { CancelCommand, DelayedReply, WaitingQuery } from './machine.ts'
 import { problem } from './problem.ts'
+import { DOCS } from './route-docs.ts'
 import { CANCELLED, LIST_QUERY, RECORD_PARAMETERS, TOPIC_PARAMETER, WAITING_PAGE } from './shapes.ts'
 import { roomKey } from './waiting-digest.ts'
 
@@ -22,7 +23,7 @@ export function delayedRoutes(port: DelayedPort): readonly HttpRoute[] {
       needs: { operation: 'read', type: 'topic', by: 'topic' },
       group: 'Delayed',
       operation: 'listDelayed',
-      summary: 'List the records that wait',
+      ...DOCS.listDelayed,
       parameters: TOPIC_PARAMETER,
       query: LIST_QUERY,
       answers: { 200: WAITING_PAGE },
@@ -35,7 +36,7 @@ export function delayedRoutes(port: DelayedPort): readonly HttpRoute[] {
       needs: { operation: 'write', type: 'topic', by: 'topic' },
       group: 'Delayed',
       operation: 'cancelDelayed',
-      summary: 'Take back a record that waits',
+      ...DOCS.cancelDelayed,
       parameters: RECORD_PARAMETERS,
       answers: { 200: CANCELLED },
       handle: (request) => inRoom(port, request, (room) => cancel(port, room, request)),
@@ -53,11 +54,14 @@ async function inRoom(
   if (room === null)
     return problem(
       'not-found',
-      `${topic} is no waiting room: its config delayed.target has to name the topic to which its records go`,
+      `${topic} is not a delay topic: it does not exist, or its delayed.target config is not set`,
     )
   const answer = await ask(room)
   return isRefused(answer)
-    ? problem('not-ready', 'some of it has no leader at the moment: try again')
+    ? problem(
+        'not-ready',
+        `the pending records of delay topic ${topic} are unavailable because a partition has no leader: try again`,
+      )
     : answer
 }
 
@@ -121,5 +125,8 @@ async function cancel(
   )
   if (replies.some((reply) => 'isCancelled' in reply && reply.isCancelled))
     return jsonAnswer(200, { schedule_id: name })
-  return replies.find(isRefused) ?? problem('not-found', `nothing waits in ${topic} as ${name}`)
+  return (
+    replies.find(isRefused) ??
+    problem('not-found', `delay topic ${topic} has no pending record with schedule ID ${name}`)
+  )
 }

@@ -3,12 +3,15 @@ import { CURSOR, NEXT_PAGE } from '../../base/json-shapes.ts'
 
 /** The waiting room that a path names. */
 export const TOPIC_PARAMETER: Readonly<Record<string, JsonSchema>> = {
-  topic: { type: 'string', description: 'The waiting room: a topic with `delayed.target`.' },
+  topic: {
+    type: 'string',
+    description: 'The name of a delay topic, which is a topic with the `delayed.target` config.',
+  },
 }
 
 const SCHEDULE_ID: JsonSchema = {
   type: 'string',
-  description: 'The `schedule-id` that the record has brought, or else its partition and offset, as `0-17`.',
+  description: "The record's `schedule-id` header. If it has none, its partition and offset, such as `0-17`.",
 }
 
 export const RECORD_PARAMETERS: Readonly<Record<string, JsonSchema>> = {
@@ -24,7 +27,7 @@ export const LIST_QUERY: Readonly<Record<string, JsonSchema>> = {
     minimum: 0,
     maximum: 1_000,
     default: 100,
-    description: 'The most records of a page; 0: only how many wait.',
+    description: 'The maximum number of records per page. Use 0 to get only the count.',
   },
 }
 
@@ -33,27 +36,31 @@ export const WAITING_PAGE: JsonSchema = {
   title: 'DelayedPage',
   type: 'object',
   properties: {
-    waiting: { type: 'integer', minimum: 0, description: 'The number of records that wait in the topic.' },
+    waiting: {
+      type: 'integer',
+      minimum: 0,
+      description: 'The total number of pending records in the delay topic.',
+    },
     records: {
       type: 'array',
       items: {
         type: 'object',
-        title: 'WaitingRecord',
-        description: 'A record that waits.',
+        title: 'DelayedRecord',
+        description: 'A delayed record that has not been delivered yet.',
         properties: {
           schedule_id: SCHEDULE_ID,
           partition: { type: 'integer', minimum: 0 },
           offset: { type: 'integer', minimum: 0 },
-          scheduled_for: { type: 'string', description: 'When it is due.' },
+          scheduled_for: { type: 'string', description: 'When the record is due for delivery.' },
         },
         required: ['schedule_id', 'partition', 'offset', 'scheduled_for'],
       },
-      description: 'In the order of their partitions and offsets.',
+      description: 'The pending records, sorted by partition and offset.',
     },
     next: NEXT_PAGE,
   },
   required: ['waiting', 'records', 'next'],
-  description: 'A page of records that wait.',
+  description: 'A page of pending delayed records.',
 }
 
 /** The answer to a cancellation. */
@@ -62,5 +69,5 @@ export const CANCELLED: JsonSchema = {
   type: 'object',
   properties: { schedule_id: SCHEDULE_ID },
   required: ['schedule_id'],
-  description: 'It waits no longer.',
+  description: 'The delayed record was cancelled and will not be delivered.',
 }

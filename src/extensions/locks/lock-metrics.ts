@@ -6,10 +6,18 @@ export type LockCounts = Readonly<Record<'held' | 'waiting' | 'grants' | 'expire
 type Told = readonly [name: string, type: SystemMetric['type'], help: string]
 
 const TOLD: Readonly<Record<keyof LockCounts, Told>> = {
-  held: ['millrace_locks_held', 'gauge', 'Grants of locks that last.'],
-  waiting: ['millrace_lock_waiters', 'gauge', 'Requests that wait for a lock.'],
-  grants: ['millrace_lock_grants_total', 'counter', 'Requests that were given a lock.'],
-  expired: ['millrace_lock_expired_total', 'counter', 'Grants that ended since they were not renewed.'],
+  held: [
+    'millrace_locks_held',
+    'gauge',
+    'Current lock holders. A lock with several holders counts once per holder.',
+  ],
+  waiting: ['millrace_lock_waiters', 'gauge', 'Requests currently waiting to acquire a lock.'],
+  grants: ['millrace_lock_grants_total', 'counter', 'Successful lock acquisitions.'],
+  expired: [
+    'millrace_lock_expired_total',
+    'counter',
+    'Lock leases that expired because they were not renewed.',
+  ],
 }
 
 export const LOCK_METRICS: readonly SystemMetric[] = Object.values(TOLD).map(([name, type, help]) => ({

@@ -127,9 +127,9 @@ describe('locks over HTTP', () => {
     ['PUT', '/a%20b', {}, 'letters, digits, dots'],
     ['PUT', '/a', { ttl: 5 }, "unknown field 'ttl'"],
     ['PUT', '/a', { ttl_ms: 5 }, 'ttl_ms must be >= 1000'],
-    ['POST', '/a/renew', {}, "lacks the field 'token'"],
-    ['DELETE', '/a', undefined, 'the query lacks token'],
-    ['DELETE', '/a?token=x', undefined, 'token must be integer'],
+    ['POST', '/a/renew', {}, "is missing the required field 'token'"],
+    ['DELETE', '/a', undefined, 'missing query parameter token'],
+    ['DELETE', '/a?token=x', undefined, 'token must be of type integer'],
   ])(
     'that are asked for wrongly are refused with what to do: %s %s %j',
     async (method, path, body, detail) => {

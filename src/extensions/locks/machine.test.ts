@@ -46,7 +46,7 @@ class Rig {
     for (const event of events) this.machine.apply(event)
     this.events.push(...events)
     for (const { ticket, reply } of replies) {
-      expect(this.answers[ticket], 'a ticket is answered once').toBeUndefined()
+      expect(this.answers[ticket], 'a pending request must get only one response').toBeUndefined()
       this.answers[ticket] = reply
     }
     for (const change of timers) {

@@ -50,10 +50,12 @@ it('refuses what names no lock, time, owner or token', async () => {
     await redis.call(String(words[0]), ...words.slice(1)).catch((error: Error) => error.message)
   for (const wrong of ['', 'a b', '-a', 'x'.repeat(201)])
     for (const command of ['LOCK.ACQUIRE', 'LOCK.RENEW', 'LOCK.RELEASE'])
-      expect(await refused(command, wrong, 1_000)).toMatch(/^ERR the name of a lock has/)
+      expect(await refused(command, wrong, 1_000)).toMatch(/^ERR invalid lock name/)
   for (const wrong of ['', 'x', 999, 86_400_001, '1e4'])
-    expect(await refused('LOCK.ACQUIRE', name, wrong)).toMatch(/^ERR milliseconds must be/)
-  expect(await refused('LOCK.ACQUIRE', name, 1_000, 'x'.repeat(201))).toMatch(/^ERR owner may have/)
+    expect(await refused('LOCK.ACQUIRE', name, wrong)).toMatch(/^ERR the lock TTL must be/)
+  expect(await refused('LOCK.ACQUIRE', name, 1_000, 'x'.repeat(201))).toMatch(
+    /^ERR the lock owner must be at most/,
+  )
   for (const wrong of ['', 'x', 0, -1])
     expect(await refused('LOCK.RELEASE', name, wrong)).toMatch(/^ERR token must be/)
   expect(await holderOf(name)).toBeUndefined()

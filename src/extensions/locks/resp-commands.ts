@@ -6,15 +6,17 @@ import type { Locks } from './locks.ts'
 import { DAY_MS, LOCK_NAME, OWNER_MAX, TTL_MS_MIN } from './shapes.ts'
 
 const NAME_FAULT = respError(
-  'ERR the name of a lock has up to 200 letters, digits, dots, hyphens, underscores',
+  'ERR invalid lock name: use up to 200 letters, digits, dots, hyphens and underscores',
 )
-const TTL_FAULT = respError(`ERR milliseconds must be a whole number from ${TTL_MS_MIN} to ${DAY_MS}`)
-const OWNER_FAULT = respError(`ERR owner may have ${OWNER_MAX} characters`)
-const TOKEN_FAULT = respError('ERR token must be the number that the lock was given with')
+const TTL_FAULT = respError(
+  `ERR the lock TTL must be an integer from ${TTL_MS_MIN} to ${DAY_MS} milliseconds`,
+)
+const OWNER_FAULT = respError(`ERR the lock owner must be at most ${OWNER_MAX} characters`)
+const TOKEN_FAULT = respError('ERR token must be the fencing token returned by LOCK.ACQUIRE')
 const USING = (call: RespCall) => [{ operation: 'write', type: 'lock', name: call.text(0) } as const]
-const FULL = respError('OOM there is no room for more locks')
+const FULL = respError('OOM the maximum number of held locks has been reached')
 
-const REFUSALS = respRefusals('locks', 'there are too many requests for locks', 'done')
+const REFUSALS = respRefusals('locks', 'the lock service is overloaded with requests', 'applied')
 
 /** Locks for clients of Redis, which do not wait for them; see docs/guides/redis-clients.md. */
 export function lockCommands(locks: Locks): readonly RespCommand[] {
@@ -30,7 +32,7 @@ export function lockCommands(locks: Locks): readonly RespCommand[] {
     {
       name: 'LOCK.ACQUIRE',
       usage: 'name milliseconds [owner]',
-      summary: 'Acquires a lock for so long, and answers its fencing token, or nil if others hold it',
+      summary: 'Acquires a lock with the given TTL and returns its fencing token, or nil if the lock is held',
       needs: USING,
       async handle(call) {
         const [name, ttlMs, owner] = [call.text(0), call.integer(1), call.count === 3 ? call.text(2) : '']
@@ -44,14 +46,15 @@ export function lockCommands(locks: Locks): readonly RespCommand[] {
     {
       name: 'LOCK.RENEW',
       usage: 'name token',
-      summary: 'Has a lock last for its whole time from now on, and answers 1, or 0 if it was lost',
+      summary:
+        'Extends the lease on a lock by its original TTL and returns 1, or 0 if the token does not hold the lock',
       needs: USING,
       handle: (call) => changeHeld(call, 'renew'),
     },
     {
       name: 'LOCK.RELEASE',
       usage: 'name token',
-      summary: 'Releases a lock, and answers 1, or 0 if it was lost',
+      summary: 'Releases a lock and returns 1, or 0 if the token does not hold the lock',
       needs: USING,
       handle: (call) => changeHeld(call, 'release'),
     },

@@ -7,6 +7,7 @@ import type { LockReply, LockState } from './lock-command.ts'
 import type { Locks } from './locks.ts'
 import { UNANSWERED_MS_MAX } from './machine.ts'
 import { problem, refusedProblem } from './problem.ts'
+import { DOCS } from './route-docs.ts'
 import { ASK, HELD, LOCK, LOCK_PARAMETERS, LOCKS, RELEASED, RENEWAL, TOKEN_QUERY, WATCHED } from './shapes.ts'
 import { watchLock } from './watch-lock.ts'
 
@@ -34,7 +35,7 @@ export function lockRoutes(locks: Locks): readonly HttpRoute[] {
       ...OF_ALL,
       needs: 'admission',
       operation: 'listLocks',
-      summary: 'List the locks that are held',
+      ...DOCS.listLocks,
       query: pageQuery('locks'),
       answers: { 200: LOCKS },
       handle: (request) => list(locks, request),
@@ -44,7 +45,7 @@ export function lockRoutes(locks: Locks): readonly HttpRoute[] {
       ...ofOne,
       waits: (body) => (body as AskBody).wait_ms > 0,
       operation: 'acquireLock',
-      summary: 'Acquire a lock',
+      ...DOCS.acquireLock,
       body: ASK,
       answers: { 200: HELD },
       handle: (request) => acquire(locks, request),
@@ -54,7 +55,7 @@ export function lockRoutes(locks: Locks): readonly HttpRoute[] {
       ...ofOne,
       needs: LOOKING,
       operation: 'getLock',
-      summary: 'Show who holds a lock',
+      ...DOCS.getLock,
       answers: { 200: LOCK },
       async handle({ parameters }) {
         const lock = await locks.show(parameters['name']!)
@@ -65,7 +66,7 @@ export function lockRoutes(locks: Locks): readonly HttpRoute[] {
       method: 'DELETE',
       ...ofOne,
       operation: 'releaseLock',
-      summary: 'Release a lock',
+      ...DOCS.releaseLock,
       query: TOKEN_QUERY,
       answers: { 200: RELEASED },
       handle: (request) => release(locks, request),
@@ -75,7 +76,7 @@ export function lockRoutes(locks: Locks): readonly HttpRoute[] {
       ...ofOne,
       path: `${ofOne.path}/renew`,
       operation: 'renewLock',
-      summary: 'Renew a lock',
+      ...DOCS.renewLock,
       body: RENEWAL,
       answers: { 200: HELD },
       handle: (request) => renew(locks, request),
@@ -87,7 +88,7 @@ export function lockRoutes(locks: Locks): readonly HttpRoute[] {
       waits: true,
       needs: LOOKING,
       operation: 'watchLock',
-      summary: 'Watch who holds a lock',
+      ...DOCS.watchLock,
       answers: { 200: WATCHED },
       handle: (request) => watchLock(locks, request),
     },
@@ -98,7 +99,10 @@ async function acquire(locks: Locks, request: HttpRequest): Promise<HttpAnswer> 
   const name = request.parameters['name']!
   const { owner, data, limit, ttl_ms: ttlMs, delay_ms: delayMs, wait_ms: waitMs } = request.body as AskBody
   if (request.idempotency !== undefined && waitMs > UNANSWERED_MS_MAX)
-    return problem('bad-request', `with an Idempotency-Key wait_ms may be ${UNANSWERED_MS_MAX} at most`)
+    return problem(
+      'bad-request',
+      `wait_ms must be at most ${UNANSWERED_MS_MAX} if the request has an Idempotency-Key header`,
+    )
   return answerOf(name, await locks.acquire({ name, owner, data, limit, ttlMs, delayMs }, waitMs, request))
 }
 
@@ -111,7 +115,10 @@ async function renew(locks: Locks, request: HttpRequest): Promise<HttpAnswer> {
 async function release(locks: Locks, request: HttpRequest): Promise<HttpAnswer> {
   const name = request.parameters['name']!
   if (request.query['token'] === undefined)
-    return problem('bad-request', 'the query lacks token: release the lock by the one that it was given with')
+    return problem(
+      'bad-request',
+      'missing query parameter token: pass the fencing token that you received when you acquired the lock',
+    )
   const token = Number(request.query['token'])
   const reply = await locks.submit({ kind: 'release', name, token }, request)
   const isDone = !isRefused(reply) && reply.kind === 'released'
@@ -144,13 +151,24 @@ function answerOf(name: string, reply: LockReply | Refused): HttpAnswer {
       return jsonAnswer(200, { name, token: reply.held.token, expires_in_ms: reply.held.expiresInMs })
     case 'busy': {
       const { holders, waiting } = lockBody(reply.lock)
-      return problem('lock-held', `${name} is held: wait for it with wait_ms`, { holders, waiting })
+      return problem('lock-held', `lock ${name} is already held; set wait_ms to wait for it`, {
+        holders,
+        waiting,
+      })
     }
     case 'too-many':
-      return problem('too-many-locks', `there are too many ${reply.what} already`)
+      return problem(
+        'too-many-locks',
+        reply.what === 'locks'
+          ? `cannot acquire lock ${name}: the maximum number of held locks has been reached`
+          : `cannot wait for lock ${name}: too many requests are already waiting`,
+      )
     case 'lost':
-      return problem('lock-lost', `${name} was released, or not renewed in time: acquire it again`)
+      return problem(
+        'lock-lost',
+        `this token does not hold lock ${name}: the lock expired or was released; acquire it again`,
+      )
     default:
-      return problem('not-ready', `${name} was not waited for any more`)
+      return problem('not-ready', `the wait for lock ${name} was interrupted: try again`)
   }
 }

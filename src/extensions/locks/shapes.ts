@@ -12,42 +12,44 @@ export const LOCK_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,199}$/
 const TOKEN: JsonSchema = {
   type: 'integer',
   minimum: 1,
-  description: 'The fencing token: larger than that of whoever had the lock before.',
+  description: 'The fencing token. It is larger than every token previously issued for this lock.',
 }
 const NAME: JsonSchema = {
   type: 'string',
   pattern: LOCK_NAME.source,
-  description: 'The name of the lock: up to 200 letters, digits, dots, hyphens, underscores.',
+  description: 'The lock name: up to 200 letters, digits, dots, hyphens and underscores.',
 }
 
 /** A part of a request, which its holder shows. */
 const OWNER: JsonSchema = {
   type: 'string',
   maxLength: OWNER_MAX,
-  description: 'Who holds it, for others to see.',
+  description: 'The name of the lock holder, visible to other clients.',
 }
 const DATA: JsonSchema = {
   type: 'string',
   maxLength: 1_000,
-  description: 'Whatever others should know of the owner, such as its address.',
+  description: 'Extra information about the lock holder for other clients, such as its address.',
 }
 const TTL_MS: JsonSchema = {
   type: 'integer',
   minimum: TTL_MS_MIN,
   maximum: DAY_MS,
-  description: 'The time after which it is lost unless it is renewed.',
+  description: 'The lease duration in milliseconds. The lock expires unless it is renewed within this time.',
 }
 const DELAY_MS: JsonSchema = {
   type: 'integer',
   minimum: 0,
   maximum: DAY_MS,
-  description: 'The time that passes, once it was lost, before others have it.',
+  description:
+    'How long the lock stays unavailable after its lease expires, in milliseconds. Does not apply after a release.',
 }
 const LIMIT: JsonSchema = {
   type: 'integer',
   minimum: 1,
   maximum: HOLDERS_MAX,
-  description: 'The most that may hold it at a time, this one among them.',
+  description:
+    'The maximum number of concurrent holders, including this one. A value above 1 makes the lock a semaphore.',
 }
 
 /** The body of a request for a lock. */
@@ -64,18 +66,21 @@ export const ASK: JsonSchema = {
         minimum: 0,
         maximum: DAY_MS,
         default: 0,
-        description: 'The time to wait for it while others hold it.',
+        description:
+          'How long to wait if the lock is held, in milliseconds. With 0, the request fails at once.',
       },
     },
     [],
   ),
   title: 'LockRequest',
+  description: 'The options for acquiring a lock.',
 }
 
 /** The body of a request to renew a lock. */
 export const RENEWAL: JsonSchema = {
   ...exactObject({ token: TOKEN }),
   title: 'LockRenewal',
+  description: 'The fencing token of the lease to renew.',
 }
 
 export const LOCK_PARAMETERS: Readonly<Record<string, JsonSchema>> = { name: NAME }
@@ -84,17 +89,21 @@ export const TOKEN_QUERY: Readonly<Record<string, JsonSchema>> = { token: TOKEN 
 const EXPIRES_IN: JsonSchema = {
   type: 'integer',
   minimum: 0,
-  description: 'The time that is left if it is not renewed.',
+  description: 'The milliseconds until the lease expires, unless it is renewed.',
 }
 
 /** The answer to who has a lock. */
 export const HELD: JsonSchema = {
   ...object({ name: NAME, token: TOKEN, expires_in_ms: EXPIRES_IN }),
   title: 'HeldLock',
-  description: 'A lock that was given to whoever asks.',
+  description: 'The lock that you now hold, with its fencing token and remaining lease time.',
 }
 
-export const RELEASED: JsonSchema = { ...object({ name: NAME, token: TOKEN }), title: 'ReleasedLock' }
+export const RELEASED: JsonSchema = {
+  ...object({ name: NAME, token: TOKEN }),
+  title: 'ReleasedLock',
+  description: 'The lock was released.',
+}
 
 const HOLDER: JsonSchema = {
   ...object({
@@ -107,7 +116,7 @@ const HOLDER: JsonSchema = {
     expires_in_ms: EXPIRES_IN,
   }),
   title: 'LockHolder',
-  description: 'Somebody who holds a lock.',
+  description: 'A client that holds a lock.',
 }
 
 /** A lock as everybody sees it. */
@@ -117,25 +126,27 @@ export const LOCK: JsonSchema = {
     holders: {
       type: 'array',
       items: HOLDER,
-      description: 'Those who hold it, the first one first; none: it is free.',
+      description: 'The current holders, oldest first. Empty if the lock is free.',
     },
-    waiting: { type: 'integer', minimum: 0, description: 'The number of requests that wait for it.' },
+    waiting: { type: 'integer', minimum: 0, description: 'The number of requests waiting for the lock.' },
   }),
   title: 'Lock',
-  description: 'A lock, and who holds it.',
+  description: 'A lock and its current holders.',
 }
 
 /** The answer to a list. */
 export const LOCKS: JsonSchema = {
   ...object({
-    locks: { type: 'array', items: LOCK, description: 'In the order of their names.' },
+    locks: { type: 'array', items: LOCK, description: 'The held locks, sorted by name.' },
     next: NEXT_PAGE,
   }),
   title: 'LockPage',
+  description: 'A page of held locks.',
 }
 
 export const WATCHED: JsonSchema = {
   type: 'string',
   contentMediaType: 'text/event-stream',
-  description: 'Server-sent events: the lock now, and whenever others hold it.',
+  description:
+    'A stream of server-sent events: the current state of the lock, then one event each time its holders change.',
 }

@@ -111,18 +111,20 @@ export function readDefinition(
   zones: Zones,
 ): NamedDefinition | ScheduleFault {
   if (Buffer.byteLength(JSON.stringify(definition)) > DEFINITION_BYTES_MAX)
-    return new ScheduleFault(`a schedule has up to ${DEFINITION_BYTES_MAX} bytes of JSON`)
+    return new ScheduleFault(
+      `the schedule definition exceeds the maximum of ${DEFINITION_BYTES_MAX} bytes of JSON`,
+    )
   const fault = targetFault(definition) ?? dependenciesFault(id, definition.depends_on)
   if (fault !== null) return new ScheduleFault(fault)
   const times = { start: definition.start, end: definition.end }
   for (const [name, text] of Object.entries(times))
     if (text !== undefined && timeOf(text) === null)
-      return new ScheduleFault(`${name} must ${TIME_FORM}, not ${text}`)
+      return new ScheduleFault(`${name} must ${TIME_FORM}, got ${text}`)
   const schedule = parse(id, definition, timeOf(definition.end), definition.limit, zones)
   if (schedule instanceof ScheduleFault) return schedule
   if (definition.depends_on !== undefined && schedule.timetable.kind !== 'manual')
     return new ScheduleFault(
-      'a schedule that depends on others runs when they have: its pattern is @manually',
+      'a schedule with depends_on runs after its dependencies, so its pattern must be @manually',
     )
   return { id, definition, endMs: schedule.endMs === Number.POSITIVE_INFINITY ? null : schedule.endMs }
 }
@@ -169,20 +171,24 @@ const WORK_MEMBERS = ['overlap', 'priority', 'retry', 'deadline_ms'] as const
 function targetFault(definition: Definition): string | null {
   const { topic, webhook, worker, key, lease_ms: lease } = definition.target
   if ([topic, webhook, worker].filter((one) => one !== undefined).length !== 1)
-    return 'target has either topic, webhook or worker'
+    return 'target must have exactly one of topic, webhook and worker'
   if (webhook !== undefined && lease !== undefined)
-    return 'target has lease_ms with topic alone: a webhook is tried again as it says itself'
+    return 'target.lease_ms requires a topic target; a webhook uses its own retry policy'
   if (worker !== undefined && (key !== undefined || lease !== undefined))
-    return `target has ${key === undefined ? 'lease_ms' : 'a key'} with topic alone`
+    return `target.${key === undefined ? 'lease_ms' : 'key'} cannot be used with a worker target`
   if (isWorked(definition.target)) return null
   const member = WORK_MEMBERS.find((one) => definition[one] !== undefined)
-  return member === undefined ? null : `${member} is for runs that a worker does: others are over at once`
+  return member === undefined
+    ? null
+    : `${member} requires a target with worker or lease_ms; other runs complete as soon as their record is written`
 }
 
 function dependenciesFault(id: string, dependencies: Dependencies | undefined): string | null {
   if (dependencies === undefined) return null
   if ((dependencies.all === undefined) === (dependencies.any === undefined))
-    return 'depends_on has either all or any'
+    return 'depends_on must have exactly one of all and any'
   const ids = dependenciesOf(dependencies).map((one) => one.id)
-  return new Set(ids).size === ids.length ? null : `${id} depends on a schedule twice`
+  return new Set(ids).size === ids.length
+    ? null
+    : `depends_on of ${id} lists the same schedule more than once`
 }

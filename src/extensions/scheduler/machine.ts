@@ -101,7 +101,7 @@ export class SchedulerMachine
       case 'delete': {
         const dependent = this.#held.dependents.next(known.id, '')
         if (dependent !== undefined) {
-          const detail = `${dependent} depends on ${known.id}: delete or change it before`
+          const detail = `cannot delete schedule ${known.id} because ${dependent} depends on it: delete or change ${dependent} first`
           return answer(ticket, { kind: 'refused', problem: 'wrong-dependencies', detail })
         }
         const reply = { kind: 'schedule', state: stateOf(known, now) } as const
@@ -368,7 +368,11 @@ export class SchedulerMachine
       if (fault !== null) return answer(ticket, { kind: 'changed', fault })
       const hindrance = hindranceOf(named, now)
       if (hindrance !== null)
-        return answer(ticket, { kind: 'refused', problem: 'no-target', detail: `${named.id}: ${hindrance}` })
+        return answer(ticket, {
+          kind: 'refused',
+          problem: 'no-target',
+          detail: `schedule ${named.id}: ${hindrance}`,
+        })
       const schedule = this.#heldAs(named, known, now)
       all.push(schedule)
       if (schedule !== known) changed.push(schedule)
@@ -379,7 +383,7 @@ export class SchedulerMachine
     if (fault !== null)
       return answer(ticket, { kind: 'refused', problem: 'wrong-dependencies', detail: fault })
     if (this.#held.count + newCount > this.#schedulesMax || !this.#held.memory.fits(newBytes)) {
-      const detail = `there are ${this.#held.count} already, and no room for more`
+      const detail = `the limit on the number or total size of schedules has been reached (${this.#held.count} exist): delete unused schedules`
       return answer(ticket, { kind: 'refused', problem: 'too-many-schedules', detail })
     }
     const states = all.map((schedule) => stateOf(schedule, now))
@@ -417,7 +421,7 @@ export class SchedulerMachine
     if (typeof begun === 'string')
       return answer(ticket, { kind: 'refused', problem: 'no-target', detail: begun })
     if (begun === null) {
-      const detail = `a run of ${held.id} is not over`
+      const detail = `cannot trigger schedule ${held.id}: an earlier run is unfinished and no more runs can be queued; wait, or change the overlap policy`
       return answer(ticket, { kind: 'refused', problem: 'under-way', detail })
     }
     const decision = withProgress(begun, held, this.#counted(held.progress, begun))
@@ -432,7 +436,7 @@ export class SchedulerMachine
   ): Decision {
     const { progress } = held
     if (progress.backfill !== null) {
-      const detail = `times up to ${timeText(progress.backfill.endMs)} are being run: wait until that is over`
+      const detail = `a backfill up to ${timeText(progress.backfill.endMs)} is already in progress: wait for it to finish`
       return answer(ticket, { kind: 'refused', problem: 'under-way', detail })
     }
     const after = { ...progress, backfill: { nextMs: firstMs, endMs, name: now.uniqueId() } }

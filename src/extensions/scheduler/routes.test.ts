@@ -28,7 +28,7 @@ async function ask(method: string, path: string, body?: unknown, headers: Record
 }
 
 const YEARLY = { pattern: '0 9 1 1 *', zone: 'Europe/Berlin', target: { topic: 'jobs', value: 'hello' } }
-const STATE = { paused: false, last: null, runs: 0, missed: 0, waits_for: null, backfill: null }
+const STATE = { paused: false, last: null, runs: 0, missed: 0, blocked_reason: null, backfill: null }
 
 describe('schedules over HTTP', () => {
   it('are made, shown, changed and deleted', async () => {
@@ -53,7 +53,7 @@ describe('schedules over HTTP', () => {
     ] as const)
       expect(await ask(method, path)).toMatchObject({
         status: 404,
-        body: { type: 'urn:millrace:problem:not-found', detail: 'there is no schedule report' },
+        body: { type: 'urn:millrace:problem:not-found', detail: 'schedule report does not exist' },
       })
   })
 
@@ -104,13 +104,13 @@ describe('schedules over HTTP', () => {
     expect(await fill('2023', '2024')).toMatchObject({ status: 400 })
     expect(await fill('2023-01-03T00:00:00Z', '2023-01-02T00:00:00Z')).toMatchObject({
       status: 400,
-      body: { detail: 'start must be before end' },
+      body: { detail: 'the backfill start must be earlier than its end' },
     })
     expect((await asked(`${broker.httpUrl}/v1/runs?schedule=nosuch`)).status).toBe(404)
     await ask('PUT', '/past', { ...YEARLY, pattern: '* * * * *' })
     expect(await fill('2023-01-01T00:00:00Z', '2023-02-01T00:00:00Z')).toMatchObject({
       status: 400,
-      body: { detail: expect.stringContaining('more than 10000 times') },
+      body: { detail: expect.stringContaining('more than 10000 runs') },
     })
   })
 
@@ -120,7 +120,7 @@ describe('schedules over HTTP', () => {
     const bad = { id: 'page-bad', pattern: '0 0 30 2 *', target: { topic: 'jobs' } }
     expect(await ask('POST', '', { schedules: [...schedules, bad] })).toMatchObject({
       status: 400,
-      body: { detail: expect.stringContaining('page-bad: it would never run') },
+      body: { detail: expect.stringContaining('page-bad: the pattern would never run') },
     })
     expect((await ask('GET', '?prefix=page-')).body).toEqual({ schedules: [], next: null })
     expect(await ask('POST', '', { schedules })).toMatchObject({ status: 200 })
@@ -134,12 +134,12 @@ describe('schedules over HTTP', () => {
   })
 
   it.each([
-    [{ pattern: '75 * * * *' }, 400, 'the minute is a number from 0 to 59, not 75 (at character 1'],
+    [{ pattern: '75 * * * *' }, 400, 'the minute must be a number from 0 to 59, got 75 (at character 1'],
     [{ zone: 'Europe/Berln' }, 400, 'did you mean Europe/Berlin?'],
     [{ start: 'tomorrow' }, 400, 'start must be a time such as'],
     [{ misfire: { policy: 'never' } }, 400, 'misfire'],
     [{ often: true }, 400, "unknown field 'often'"],
-    [{ target: { topic: 'jobz' } }, 409, 'there is no topic jobz'],
+    [{ target: { topic: 'jobz' } }, 409, 'topic jobz does not exist'],
     [{ target: { topic: 'jobs', value: 'x'.repeat(60_000), key: 'x'.repeat(60_000) } }, 400, 'bytes of JSON'],
   ])('that can not be are refused with what to do: %j', async (more, status, detail) => {
     expect(await ask('PUT', '/wrong', { ...YEARLY, ...more })).toMatchObject({

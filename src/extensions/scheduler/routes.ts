@@ -16,6 +16,7 @@ import { type Definition, type NamedDefinition, nextRuns, readDefinition, timeta
 import { problem, refusedProblem } from './problem.ts'
 import { isIn } from './ran-times.ts'
 import { rightsOfRuns, rightsToPut } from './rights.ts'
+import { DOCS } from './route-docs.ts'
 import { runIdOf, timeText } from './run-record.ts'
 import type { SchedulerCommand, SchedulerReply, ScheduleState } from './schedule-command.ts'
 import type { Schedules } from './schedules.ts'
@@ -63,7 +64,7 @@ export function schedulerRoutes(schedules: Schedules): readonly HttpRoute[] {
       ...OF_ALL,
       needs: 'admission',
       operation: 'listSchedules',
-      summary: 'List schedules',
+      ...DOCS.listSchedules,
       query: pageQuery('schedules'),
       answers: { 200: SCHEDULES },
       handle: (request) => list(schedules, request),
@@ -74,7 +75,7 @@ export function schedulerRoutes(schedules: Schedules): readonly HttpRoute[] {
       needs: 'admission',
       needsToo: ({ body }) => (body as GivenSchedules).schedules.flatMap(rightsToPut),
       operation: 'putSchedules',
-      summary: 'Make or change several schedules, all or none',
+      ...DOCS.putSchedules,
       body: DEFINED_ALL,
       answers: { 200: SCHEDULES_PUT },
       handle: (request) => putAll(schedules, request),
@@ -83,7 +84,7 @@ export function schedulerRoutes(schedules: Schedules): readonly HttpRoute[] {
       method: 'GET',
       ...SHOWN,
       operation: 'getSchedule',
-      summary: 'Show a schedule',
+      ...DOCS.getSchedule,
       answers: { 200: SCHEDULE },
       isVersioned: true,
       handle: (request) => show(schedules, request),
@@ -93,7 +94,7 @@ export function schedulerRoutes(schedules: Schedules): readonly HttpRoute[] {
       ...OF_ONE,
       needsToo: ({ body }) => rightsOfRuns(body as GivenSchedule),
       operation: 'putSchedule',
-      summary: 'Make a schedule, or change it',
+      ...DOCS.putSchedule,
       body: DEFINED,
       answers: { 200: SCHEDULE, 201: SCHEDULE },
       isVersioned: true,
@@ -104,7 +105,7 @@ export function schedulerRoutes(schedules: Schedules): readonly HttpRoute[] {
       ...OF_ONE,
       needs: { operation: 'delete', type: 'schedule', by: 'id' },
       operation: 'deleteSchedule',
-      summary: 'Delete a schedule',
+      ...DOCS.deleteSchedule,
       answers: { 200: SCHEDULE },
       isVersioned: true,
       handle: (request) =>
@@ -115,30 +116,25 @@ export function schedulerRoutes(schedules: Schedules): readonly HttpRoute[] {
       ...SHOWN,
       path: `${OF_ONE.path}/preview`,
       operation: 'previewSchedule',
-      summary: 'Show when a schedule runs next',
+      ...DOCS.previewSchedule,
       query: PREVIEW_QUERY,
       answers: { 200: PREVIEW },
       handle: (request) => preview(schedules, request),
     },
-    deed(schedules, 'pause', 'Have a schedule run no more until it is resumed', SCHEDULE),
-    deed(schedules, 'resume', 'Have a paused schedule run again, from now on', SCHEDULE),
-    deed(schedules, 'trigger', 'Have a schedule run now', TRIGGERED),
+    deed(schedules, 'pause', SCHEDULE),
+    deed(schedules, 'resume', SCHEDULE),
+    deed(schedules, 'trigger', TRIGGERED),
   ]
 }
 
-function deed(
-  schedules: Schedules,
-  kind: 'pause' | 'resume' | 'trigger',
-  summary: string,
-  answer: JsonSchema,
-): HttpRoute {
+function deed(schedules: Schedules, kind: 'pause' | 'resume' | 'trigger', answer: JsonSchema): HttpRoute {
   return {
     method: 'POST',
     ...OF_ONE,
     path: `${OF_ONE.path}/${kind}`,
     needs: kind === 'trigger' ? RUNNING : OF_ONE.needs,
     operation: `${kind}Schedule`,
-    summary,
+    ...DOCS[`${kind}Schedule`],
     answers: { 200: answer },
     handle: (request) => submit(schedules, { kind, id: idOf(request) }, request),
   }
@@ -214,16 +210,17 @@ async function putAll(schedules: Schedules, request: HttpRequest): Promise<HttpA
 /** Reads schedules, or says what is wrong with one of them. */
 function read(given: readonly GivenSchedule[]): readonly NamedDefinition[] | string {
   const limits = given.reduce((sum, { limit = 0 }) => sum + limit, 0)
-  if (limits > LIMITS_MAX) return `the limits come to ${limits}, and to ${LIMITS_MAX} at most in one request`
+  if (limits > LIMITS_MAX)
+    return `the limit fields of the schedules in this request add up to ${limits} runs, but the maximum is ${LIMITS_MAX}; split the request`
   const zones = new Zones()
   const all = new Map<string, NamedDefinition>()
   for (const { id, state: _, ...definition } of given) {
     const named = readDefinition(id!, definition, zones)
     if (named instanceof ScheduleFault) {
       const where = named.position === null ? '' : ` (at character ${named.position + 1} of the pattern)`
-      return `${id}: ${named.message}${where}`
+      return `schedule ${id}: ${named.message}${where}`
     }
-    if (all.has(id!)) return `${id} is there twice`
+    if (all.has(id!)) return `schedule ${id} appears more than once in the request`
     all.set(id!, named)
   }
   return [...all.values()]
@@ -253,11 +250,19 @@ async function preview(schedules: Schedules, request: HttpRequest): Promise<Http
   return jsonAnswer(200, { runs })
 }
 
+/** Public problem types by rejection reason. The reasons are stored with idempotent responses, so they keep their names. */
+const PROBLEM_TYPES = {
+  'no-target': 'invalid-target',
+  'under-way': 'already-running',
+  'wrong-dependencies': 'dependency-conflict',
+  'too-many-schedules': 'too-many-schedules',
+} as const
+
 /** The answer where the machine has said no. */
 export function fault(reply: SchedulerReply, id: string): HttpAnswer {
   if (reply.kind === 'changed') return changedProblem(reply.fault)
-  if (reply.kind === 'refused') return problem(reply.problem, reply.detail)
-  return problem('not-found', `there is no schedule ${id}`)
+  if (reply.kind === 'refused') return problem(PROBLEM_TYPES[reply.problem], reply.detail)
+  return problem('not-found', `schedule ${id} does not exist`)
 }
 
 /** A schedule as it is shown over HTTP. */
@@ -274,7 +279,7 @@ function bodyOf({ schedule, waitsFor }: ScheduleState): object {
       last: textOf(lastMs),
       runs,
       missed,
-      waits_for: waitsFor,
+      blocked_reason: waitsFor,
       backfill: textOf(backfill?.nextMs ?? null),
     },
   }

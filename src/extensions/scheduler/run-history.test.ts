@@ -82,7 +82,7 @@ describe('a run whose topic is deleted before its record is there', () => {
     rig.pass(MINUTE)
     rig.hasTopic = false
     expect(rig.giveBack()).toEqual(['__runs'])
-    const error = 'its record could not be written: there is no topic runs'
+    const error = "failed to write the run's record: topic runs does not exist"
     expect(rig.history.at(-1)).toMatchObject({ state: 'failed', error, attempt: 1 })
     const listed = rig.ask({ kind: 'runs', schedule: 'a', state: 'failed', after: '', limit: 10 })
     expect(listed).toMatchObject({ runs: [{ run: { id: 'a@2026-12-24T12:01:00.000Z' } }] })
@@ -147,7 +147,10 @@ describe('in a broker', () => {
     await rig.pass(MINUTE)
     expect(
       await ask('PUT', 'schedules/other', { pattern: '* * * * *', target: { topic: '__runs' } }),
-    ).toMatchObject({ status: 409, detail: 'other: only brokers write to __runs' })
+    ).toMatchObject({
+      status: 409,
+      detail: 'schedule other: topic __runs is internal, so only brokers can write to it',
+    })
   })
 
   it('the topic for dead letters is made again where it was deleted before a run fails', async () => {

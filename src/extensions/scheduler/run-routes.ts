@@ -8,6 +8,7 @@ import type { Schedule } from './cron/schedule.ts'
 import { Zones } from './cron/zones.ts'
 import { timetableOf } from './definition.ts'
 import { problem, refusedProblem } from './problem.ts'
+import { DOCS } from './route-docs.ts'
 import { fault, idOf, OF_ONE, RUNNING } from './routes.ts'
 import { runBody } from './run-body.ts'
 import type { RunState } from './run-book.ts'
@@ -26,7 +27,7 @@ export function runRoutes(schedules: Schedules): readonly HttpRoute[] {
       path: `${OF_ONE.path}/backfill`,
       needs: RUNNING,
       operation: 'backfillSchedule',
-      summary: 'Have a schedule run for times that are past',
+      ...DOCS.backfillSchedule,
       body: BACKFILL,
       answers: { 200: BACKFILLED },
       handle: (request) => backfill(schedules, request),
@@ -38,7 +39,7 @@ export function runRoutes(schedules: Schedules): readonly HttpRoute[] {
       audience: 'machine',
       needs: 'admission',
       operation: 'listRuns',
-      summary: 'List the last runs of schedules',
+      ...DOCS.listRuns,
       query: RUNS_QUERY,
       answers: { 200: RUNS },
       handle: (request) => list(schedules, request),
@@ -50,8 +51,9 @@ async function backfill(schedules: Schedules, request: HttpRequest): Promise<Htt
   const id = idOf(request)
   const { start, end } = request.body as { readonly start: string; readonly end: string }
   const [startMs, endMs] = [timeOf(start), timeOf(end)]
-  if (startMs === null || endMs === null) return problem('bad-request', `start and end must ${TIME_FORM}`)
-  if (startMs >= endMs) return problem('bad-request', 'start must be before end')
+  if (startMs === null || endMs === null)
+    return problem('bad-request', `the backfill start and end must ${TIME_FORM}`)
+  if (startMs >= endMs) return problem('bad-request', 'the backfill start must be earlier than its end')
   const shown = await schedules.query({ kind: 'show', id })
   if (isRefused(shown)) return refusedProblem(shown)
   if (shown.kind !== 'schedule') return fault(shown, id)
@@ -63,7 +65,7 @@ async function backfill(schedules: Schedules, request: HttpRequest): Promise<Htt
   if (runs > BACKFILL_MAX)
     return problem(
       'bad-request',
-      `there are more than ${BACKFILL_MAX} times in between: ask for some of them`,
+      `the backfill range contains more than ${BACKFILL_MAX} runs; use a shorter range`,
     )
   if (runs === 0) return jsonAnswer(200, { runs })
   const command = { kind: 'backfill', id, firstMs: firstMs!, endMs: untilMs } as const

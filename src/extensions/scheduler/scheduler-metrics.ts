@@ -6,22 +6,22 @@ export type SchedulerCounts = Readonly<Record<'held' | 'runs' | 'missed' | 'late
 type Told = readonly [name: string, type: SystemMetric['type'], help: string]
 
 const TOLD: Readonly<Record<keyof SchedulerCounts, Told>> = {
-  held: ['millrace_schedules', 'gauge', 'Schedules that there are.'],
-  runs: ['millrace_schedule_runs_total', 'counter', 'Runs of schedules.'],
+  held: ['millrace_schedules', 'gauge', 'Number of schedules.'],
+  runs: ['millrace_schedule_runs_total', 'counter', 'Schedule runs fired.'],
   missed: [
     'millrace_schedule_missed_total',
     'counter',
-    'Runs that were left out: they could not be in time, or the one before was not over.',
+    'Schedule runs skipped by the misfire policy or the overlap policy.',
   ],
   lateness: [
     'millrace_schedule_lateness_seconds_total',
     'counter',
-    'The time by which runs were later than they were due, all together.',
+    'Total time between when schedule runs were due and when they fired, in seconds.',
   ],
   setBack: [
     'millrace_schedule_clock_set_back_total',
     'counter',
-    'Times that the clock was set back by more than a minute, and schedules went on from there.',
+    'Times the scheduler detected that the system clock moved back by more than a minute.',
   ],
 }
 

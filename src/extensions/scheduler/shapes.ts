@@ -14,9 +14,12 @@ const TEXT_MAX = 65_536
 const ID: JsonSchema = {
   type: 'string',
   pattern: '^[A-Za-z0-9][A-Za-z0-9._-]{0,199}$',
-  description: 'The name of the schedule: up to 200 letters, digits, dots, hyphens, underscores.',
+  description: 'The schedule name: up to 200 letters, digits, dots, hyphens and underscores.',
 }
-const TIME: JsonSchema = { type: 'string', description: 'A time such as `2026-12-24T18:00:00Z`.' }
+const TIME: JsonSchema = {
+  type: 'string',
+  description: 'An RFC 3339 timestamp, such as `2026-12-24T18:00:00Z`.',
+}
 const TIME_OR_NONE: JsonSchema = { type: ['string', 'null'] }
 const COUNT: JsonSchema = { type: 'integer', minimum: 0 }
 
@@ -29,49 +32,56 @@ const MISFIRE: JsonSchema = {
         type: 'string',
         enum: MISFIRE_POLICIES,
         description:
-          'Which runs are made good that could not be in time; `fire_once`, the last one, if not said.',
+          'Which missed runs to catch up on: the latest (`fire_once`), all (`fire_all`), those within `window_ms` (`window`) or none (`skip`). Default: `fire_once`.',
       },
       window_ms: {
         type: 'integer',
         minimum: 0,
         maximum: YEAR_MS,
-        description: 'With `window`: those that are late by no more than this; a year if not said.',
+        description:
+          'With the `window` policy, catch up only on runs that are at most this many milliseconds late. Default: one year.',
       },
       max: {
         type: 'integer',
         minimum: 1,
         maximum: 10_000,
-        description: 'The most that are made good, the newest ones; 100 if not said.',
+        description:
+          'The maximum number of missed runs to catch up on. The most recent are chosen. Default: 100.',
       },
     },
     [],
   ),
   title: 'Misfire',
-  description: 'What becomes of runs that could not be in time.',
+  description: 'How to handle runs that were missed because no broker was available.',
 }
 
 const TARGET: JsonSchema = {
   ...exactObject(
     {
-      topic: { type: 'string', minLength: 1, maxLength: 249, description: 'Each run writes a record to it.' },
+      topic: {
+        type: 'string',
+        minLength: 1,
+        maxLength: 249,
+        description: 'The topic that each run writes a record to.',
+      },
       webhook: {
         type: 'string',
         minLength: 1,
         maxLength: 200,
-        description: 'Each run sends a record to the webhook of this name.',
+        description: 'The name of the webhook that each run sends a record to.',
       },
       worker: {
         type: 'string',
         minLength: 1,
         maxLength: 200,
-        description: 'Each run is done by one of those who ask for runs under this name.',
+        description: 'The worker name. Each run is leased to one of the workers that poll under this name.',
       },
       lease_ms: {
         type: 'integer',
         minimum: 1_000,
         maximum: YEAR_MS,
         description:
-          'With `topic`: a run is over when whoever has read its record says so, and is written again after so long.',
+          "With `topic`, requires the record's consumer to complete or renew the run within this many milliseconds. Otherwise the run is retried and the record is written again.",
       },
       key: { type: ['string', 'null'], maxLength: TEXT_MAX },
       value: { type: ['string', 'null'], maxLength: TEXT_MAX },
@@ -79,14 +89,13 @@ const TARGET: JsonSchema = {
         type: 'object',
         maxProperties: 100,
         additionalProperties: { type: 'string' },
-        description: 'Beside those that tell of the run.',
+        description: 'Record headers, in addition to those that the scheduler adds, such as `run-id`.',
       },
     },
     [],
   ),
   title: 'ScheduleTarget',
-  description:
-    'The topic that each run writes a record to, the webhook that gets it, or the worker that does it.',
+  description: 'What each run does. Set exactly one of `topic`, `webhook` and `worker`.',
 }
 
 const RETRY: JsonSchema = {
@@ -96,25 +105,26 @@ const RETRY: JsonSchema = {
         type: 'integer',
         minimum: 1,
         maximum: 100,
-        description: 'The most tries of a run; 3 if not said.',
+        description: 'The maximum number of attempts per run, including the first. Default: 3.',
       },
       delay_ms: {
         type: 'integer',
         minimum: 0,
         maximum: YEAR_MS,
-        description: 'The pause behind the first try, which doubles with each; 10 seconds if not said.',
+        description:
+          'The delay before the first retry, in milliseconds. It doubles with each retry. Default: 10 seconds.',
       },
       delay_max_ms: {
         type: 'integer',
         minimum: 0,
         maximum: YEAR_MS,
-        description: 'The longest pause; an hour if not said.',
+        description: 'The maximum delay between retries, in milliseconds. Default: 1 hour.',
       },
     },
     [],
   ),
   title: 'Retry',
-  description: 'The tries of a run that a worker does.',
+  description: 'The retry policy for failed runs. Requires a target with `worker` or `lease_ms`.',
 }
 
 const DEPENDED_ON: JsonSchema = {
@@ -123,11 +133,19 @@ const DEPENDED_ON: JsonSchema = {
   maxItems: 100,
   items: {
     ...exactObject(
-      { id: ID, on: { type: 'string', enum: OUTCOMES, description: '`success` if not said.' } },
+      {
+        id: ID,
+        on: {
+          type: 'string',
+          enum: OUTCOMES,
+          description:
+            'The required outcome of the run of that schedule; `completion` accepts success or failure. Default: `success`.',
+        },
+      },
       ['id'],
     ),
     title: 'Dependency',
-    description: 'A schedule, and how its run has to end.',
+    description: 'A schedule that must run first, and its required outcome.',
   },
 }
 
@@ -135,100 +153,119 @@ const DEPENDENCIES: JsonSchema = {
   ...exactObject({ all: DEPENDED_ON, any: DEPENDED_ON }, []),
   title: 'Dependencies',
   description:
-    'The schedules after whose runs it runs, for the same time: after all of them, or after the first.',
+    'Runs this schedule after `all` or `any` of the listed schedules have finished a run for the same scheduled time.',
 }
 
 const DEFINITION = {
   pattern: {
     type: 'string',
     maxLength: 1_000,
-    description: 'A pattern of cron, `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`.',
+    description:
+      'A cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`.',
   },
   zone: {
     type: 'string',
-    description: 'The time zone of the pattern, such as `Europe/Berlin`; UTC if not said.',
+    description: 'The IANA time zone of the pattern, such as `Europe/Berlin`. Default: UTC.',
   },
   dst: {
     type: 'string',
     enum: DST_MODES,
-    description: 'What happens to times that clocks leave out or show twice; `vixie` if not said.',
+    description:
+      'How to handle run times that a daylight saving time change skips or repeats. Default: `vixie`.',
   },
   jitter_ms: {
     type: 'integer',
     minimum: 0,
     maximum: YEAR_MS,
-    description: 'Each run is late by less than this.',
+    description: 'Delays each run by a pseudo-random amount of less than this many milliseconds.',
   },
   exclude: {
     type: 'array',
     maxItems: 1_020,
     items: { type: 'string', maxLength: 1_000 },
-    description: 'Patterns and dates at which nothing runs.',
+    description: 'Cron patterns and dates on which the schedule does not run.',
   },
-  start: { ...TIME, description: 'Nothing runs before it.' },
-  end: { ...TIME, description: 'Nothing runs from then on.' },
-  limit: { type: 'integer', minimum: 1, maximum: 10_000, description: 'So many runs, from `start` on.' },
+  start: { ...TIME, description: 'The schedule does not run before this time.' },
+  end: { ...TIME, description: 'The schedule does not run at or after this time.' },
+  limit: {
+    type: 'integer',
+    minimum: 1,
+    maximum: 10_000,
+    description: 'The maximum number of runs, counted from `start`.',
+  },
   misfire: MISFIRE,
   target: TARGET,
   overlap: {
     type: 'string',
     enum: OVERLAP_POLICIES,
-    description: 'What happens to a run that begins while the one before is not over; `skip` if not said.',
+    description: 'What to do if a run is due while the previous run is unfinished. Default: `skip`.',
   },
   priority: {
     type: 'integer',
     minimum: 0,
     maximum: 9,
-    description: 'Workers get runs of a higher one first; 0 if not said.',
+    description: 'Workers receive runs with a higher priority first. Default: 0.',
   },
   retry: RETRY,
   deadline_ms: {
     type: 'integer',
     minimum: 1_000,
     maximum: YEAR_MS,
-    description: 'The time in which a run has to be over, from when workers may have it.',
+    description:
+      'A run fails if it has not finished this many milliseconds after it became available to workers, including retries.',
   },
   depends_on: DEPENDENCIES,
-  dead_letter: { type: 'string', description: 'The topic for runs that have failed for good.' },
+  dead_letter: { type: 'string', description: 'The dead-letter topic for runs that fail permanently.' },
 } satisfies Readonly<Record<string, JsonSchema>>
 
 /** How far a schedule has come. */
 const STATE: JsonSchema = {
   ...exactObject({
     paused: { type: 'boolean' },
-    next: { ...TIME_OR_NONE, description: 'The time for which it runs next; null: there is none.' },
-    due: { ...TIME_OR_NONE, description: 'When that run is due: `next` and its jitter.' },
-    last: { ...TIME_OR_NONE, description: 'The last time for which it ran.' },
-    runs: { ...COUNT, description: 'The runs that there were.' },
+    next: { ...TIME_OR_NONE, description: 'The scheduled time of the next run, or null if there is none.' },
+    due: { ...TIME_OR_NONE, description: 'When the next run will fire: `next` plus jitter.' },
+    last: {
+      ...TIME_OR_NONE,
+      description: 'The scheduled time of the most recent run, or null if there was none.',
+    },
+    runs: { ...COUNT, description: 'The number of runs so far.' },
     missed: {
       ...COUNT,
-      description: 'The runs that were left out: they could not be in time, or the one before was not over.',
+      description: 'The number of runs skipped by the misfire policy or the overlap policy.',
     },
-    backfill: { ...TIME_OR_NONE, description: 'The past time that is run next; null: none is to be.' },
-    waits_for: { ...TIME_OR_NONE, description: 'The reason why a run that is due waits; null: none does.' },
+    backfill: {
+      ...TIME_OR_NONE,
+      description:
+        'The next scheduled time that the current backfill will run, or null if no backfill is in progress.',
+    },
+    blocked_reason: {
+      ...TIME_OR_NONE,
+      description:
+        'Why a due run cannot fire, such as a deleted target topic. Null if the schedule is not blocked.',
+    },
   }),
   title: 'ScheduleState',
-  description: 'How far a schedule has come.',
+  description: 'The current state of a schedule and its run counts.',
 }
 
 /** Members that are shown and not taken, so that a schedule can be written as it was read. */
 const PASSED_OVER = {
   type: 'object',
-  description: 'Passed over, so that a schedule can be put as it was read.',
+  description: 'Ignored. Accepted so that you can send back a schedule exactly as you read it.',
 }
 
 /** A schedule as it is put under the name in the path. */
 export const DEFINED: JsonSchema = {
   ...exactObject(
     {
-      id: { type: 'string', description: 'Passed over: the path names it.' },
+      id: { type: 'string', description: 'Ignored. The schedule name is taken from the path.' },
       ...DEFINITION,
       state: PASSED_OVER,
     },
     ['pattern', 'target'],
   ),
   title: 'NewSchedule',
-  description: 'When something runs, and what that is.',
+  description: 'A schedule definition: when it runs and what each run does.',
 }
 
 /** Several schedules with their names. */
@@ -240,33 +277,33 @@ export const DEFINED_ALL: JsonSchema = {
       maxItems: PUT_MAX,
       items: {
         ...exactObject({ id: ID, ...DEFINITION, state: PASSED_OVER }, ['id', 'pattern', 'target']),
-        title: 'NamedSchedule',
-        description: 'A schedule and its name.',
+        title: 'ScheduleBatchItem',
+        description: 'A schedule definition with its name, as part of a batch.',
       },
     },
   }),
-  title: 'NewSchedules',
-  description: 'Schedules that are made or changed together, or not at all.',
+  title: 'ScheduleBatch',
+  description: 'A batch of schedules to create or replace atomically.',
 }
 
 /** A schedule as it is shown. */
 export const SCHEDULE: JsonSchema = {
   ...exactObject({ id: ID, ...DEFINITION, state: STATE }, ['id', 'pattern', 'target', 'state']),
   title: 'Schedule',
-  description: 'A schedule, and how far it has come.',
+  description: 'A schedule definition and its current state.',
 }
 
 /** The answer to several that were put. */
 export const SCHEDULES_PUT: JsonSchema = {
   ...exactObject({ schedules: { type: 'array', items: SCHEDULE } }),
   title: 'Schedules',
-  description: 'Schedules as they are now.',
+  description: 'The schedules that were created or replaced.',
 }
 
 /** A page of a list. */
 export const SCHEDULES: JsonSchema = {
   ...exactObject({
-    schedules: { type: 'array', items: SCHEDULE, description: 'In the order of their names.' },
+    schedules: { type: 'array', items: SCHEDULE, description: 'The schedules, sorted by name.' },
     next: NEXT_PAGE,
   }),
   title: 'SchedulePage',
@@ -274,13 +311,21 @@ export const SCHEDULES: JsonSchema = {
 }
 
 export const TRIGGERED: JsonSchema = {
-  ...exactObject({ run_id: { type: 'string', description: 'The id of the run, which its record has too.' } }),
+  ...exactObject({
+    run_id: { type: 'string', description: 'The run ID. It is also in the `run-id` header of the record.' },
+  }),
   title: 'TriggeredRun',
-  description: 'A run that was asked for.',
+  description: 'The run that was triggered.',
 }
 
 export const PREVIEW_QUERY: Readonly<Record<string, JsonSchema>> = {
-  n: { type: 'integer', minimum: 1, maximum: PREVIEW_MAX, default: 10, description: 'So many runs.' },
+  n: {
+    type: 'integer',
+    minimum: 1,
+    maximum: PREVIEW_MAX,
+    default: 10,
+    description: 'The number of upcoming runs to return.',
+  },
 }
 
 /** The next runs of a schedule. */
@@ -292,38 +337,40 @@ export const PREVIEW: JsonSchema = {
         ...exactObject({
           run_id: { type: 'string' },
           scheduled_for: TIME,
-          due: { ...TIME, description: 'That time and its jitter.' },
+          due: { ...TIME, description: 'When the run will fire: `scheduled_for` plus jitter.' },
         }),
         title: 'NextRun',
-        description: 'A run that is to come.',
+        description: 'An upcoming run of a schedule.',
       },
     },
   }),
   title: 'NextRuns',
-  description: 'The next runs of a schedule, as things stand.',
+  description: 'The upcoming runs of the schedule.',
 }
 
 /** The past times that a schedule is to run for. */
 export const BACKFILL: JsonSchema = {
   ...exactObject({
-    start: { ...TIME, description: 'The first time.' },
-    end: { ...TIME, description: 'Nothing runs from then on, or from now on.' },
+    start: { ...TIME, description: 'The start of the time range, inclusive.' },
+    end: { ...TIME, description: 'The end of the time range, exclusive. A future time is treated as now.' },
   }),
   title: 'Backfill',
-  description: 'Past times.',
+  description: 'The past time range to run a schedule for.',
 }
 
 export const BACKFILLED: JsonSchema = {
-  ...exactObject({ runs: { ...COUNT, description: 'The runs that there will be.' } }),
-  title: 'BackfilledRuns',
-  description: 'Runs for past times, which begin now.',
+  ...exactObject({ runs: { ...COUNT, description: 'The number of runs in the backfill.' } }),
+  title: 'BackfillResult',
+  description: 'The backfill was started.',
 }
 
 export const RUNS_QUERY: Readonly<Record<string, JsonSchema>> = {
-  schedule: { type: 'string', default: '', description: 'Only the runs of this schedule.' },
-  state: { type: 'string', enum: RUN_STATES, description: 'Only runs that are in this state.' },
+  schedule: { type: 'string', default: '', description: 'Return only the runs of this schedule.' },
+  state: { type: 'string', enum: RUN_STATES, description: 'Return only runs in this state.' },
   cursor: CURSOR,
-  limit: pageLimit('The page ends behind the schedule with which it has so many.'),
+  limit: pageLimit(
+    "The target number of runs per page. A page can be longer, because one schedule's runs are never split.",
+  ),
 }
 
 /** A run as it is shown. */
@@ -331,14 +378,20 @@ export const RUN: JsonSchema = {
   ...exactObject({
     run_id: { type: 'string' },
     schedule_id: ID,
-    scheduled_for: { ...TIME, description: 'The time for which it runs.' },
-    fired_at: { ...TIME, description: 'When it was fired.' },
+    scheduled_for: { ...TIME, description: 'The scheduled time of the run.' },
+    fired_at: { ...TIME, description: 'When the scheduler fired the run.' },
     state: { type: 'string', enum: RUN_STATES },
-    ended_at: { ...TIME_OR_NONE, description: 'When it was over; null: it is not.' },
-    attempt: { ...COUNT, description: 'The number of times that it was begun.' },
-    owner: { type: 'string', description: 'The worker who has it, or had it last.' },
-    error: { type: ['string', 'null'], description: 'What went wrong the last time.' },
-    stopping: { type: 'boolean', description: 'True: whoever has it is to stop.' },
+    ended_at: { ...TIME_OR_NONE, description: 'When the run finished, or null if it is unfinished.' },
+    attempt: { ...COUNT, description: 'The number of attempts started so far.' },
+    owner: { type: 'string', description: 'The worker that holds, or last held, the lease on the run.' },
+    error: {
+      type: ['string', 'null'],
+      description: 'The error from the most recent failed attempt, or null.',
+    },
+    stopping: {
+      type: 'boolean',
+      description: 'True if the run is being cancelled and its worker should stop.',
+    },
   }),
   title: 'Run',
   description: 'A run of a schedule.',
@@ -350,7 +403,7 @@ export const RUNS: JsonSchema = {
     runs: {
       type: 'array',
       items: RUN,
-      description: 'By the names of their schedules, the last one of each first.',
+      description: 'The runs, sorted by schedule name and then newest first.',
     },
     next: NEXT_PAGE,
   }),

@@ -25,9 +25,10 @@ export function undelivered({ records }: Effect, known: Known, now: SystemNow): 
   const held = known.held.get(schedule)
   const { target, dead_letter: deadLetters } = held?.definition ?? { target: {} }
   if (isDeadLetter(record)) return deadLetters === undefined ? NOTHING : toBeMade(deadLetters, record, now)
-  const effect = target.topic === undefined ? 'its topic is gone' : effectTo(target.topic, record, now)
+  const effect =
+    target.topic === undefined ? 'the target topic was deleted' : effectTo(target.topic, record, now)
   if (typeof effect === 'object') return { events: [], effects: [effect] }
-  const error = `its record could not be written: ${effect}`
+  const error = `failed to write the run's record: ${effect}`
   if (token !== null) {
     const { state, work: had } = known.book.find(run.id) ?? {}
     if (state !== 'running' || had?.token !== token) return NOTHING

@@ -48,9 +48,9 @@ it('a webhook that is made anew gets none of the calls of its former one', async
 })
 
 it.each([
-  [{ webhook: 'called', topic: 'orders' }, 'target has either topic, webhook or worker'],
-  [{ webhook: 'called', lease_ms: 5_000 }, 'target has lease_ms with topic alone'],
-  [{ topic: '__webhook_calls' }, 'only brokers write to __webhook_calls'],
+  [{ webhook: 'called', topic: 'orders' }, 'target must have exactly one of topic, webhook and worker'],
+  [{ webhook: 'called', lease_ms: 5_000 }, 'target.lease_ms requires a topic target'],
+  [{ topic: '__webhook_calls' }, 'topic __webhook_calls is internal'],
 ])('a target that can not be is refused with what to do: %j', async (target, detail) => {
   const { status, body } = await rig.ask<Problem>('PUT', '/v1/schedules/wrong', schedule(target))
   expect(status).toBeGreaterThanOrEqual(400)

@@ -50,7 +50,11 @@ function daysOfMonth(reader: FieldReader, field: Part): DaysOf {
     const nearest = /^(\d{1,2}|L)W$/.exec(item.text)
     if (beforeLast !== null) {
       const before = Number(beforeLast[1] ?? 0)
-      if (before > BEFORE_LAST_MAX) reader.fault(item.position, `no month has ${before} days before its last`)
+      if (before > BEFORE_LAST_MAX)
+        reader.fault(
+          item.position,
+          `L-${before} is out of range: the offset from the last day of the month must be at most ${BEFORE_LAST_MAX}`,
+        )
       special.push((length) => (before < length ? 1 << (length - before - 1) : 0))
     } else if (nearest !== null) {
       const day = nearest[1] === 'L' ? null : reader.valueOf(DAY, { ...item, text: nearest[1]! })
@@ -83,13 +87,17 @@ function daysOfWeek(reader: FieldReader, field: Part): DaysOf {
       plain.push(item)
       continue
     }
-    if (named === '') reader.fault(item.position, 'say of which weekday it is the last: FRIL')
+    if (named === '')
+      reader.fault(
+        item.position,
+        'the day of the week is missing before L or #: for example, FRIL is the last Friday of the month',
+      )
     const weekday = reader.valueOf(WEEKDAY, { ...item, text: named }) % WEEK
     const isLast = ordinal === 'L'
     if (!isLast && !/^[1-5]$/.test(ordinal))
       reader.fault(
         item.position + named.length + 1,
-        `a month has a first to fifth ${named}, and a last one (L), not ${ordinal || 'nothing'}`,
+        `${named}# must be followed by 1 to 5, or L for the last in the month, got ${ordinal || 'nothing'}`,
       )
     special.push((length, first) => {
       const firstDay = (weekday - first + WEEK) % WEEK

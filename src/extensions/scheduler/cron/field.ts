@@ -90,15 +90,15 @@ export class FieldReader {
     const value = named >= 0 ? first + named : /^\d{1,4}$/.test(text) ? Number(text) : Number.NaN
     if (value >= first && value <= last) return value
     const or = names === undefined ? '' : `, or ${names[0]} to ${names.at(-1)}`
-    const not = text === '' ? 'and there is none here' : `not ${text}`
-    this.fault(position, `the ${label} is a number from ${first} to ${last}${or}, ${not}`)
+    const not = text === '' ? 'got nothing' : `got ${text}`
+    this.fault(position, `the ${label} must be a number from ${first} to ${last}${or}, ${not}`)
     return Number.NaN
   }
 
   /** Adds the values of `RANGE` or `RANGE/STEP`. */
   #addItem(kind: FieldKind, item: Part, values: Set<number>): void {
     const [range, step, ...rest] = partsOf(item, '/')
-    if (rest.length > 0) this.fault(rest[0]!.position, 'one step is enough')
+    if (rest.length > 0) this.fault(rest[0]!.position, 'a cron range can have only one /step')
     const isHashed = /^H|~/.test(range!.text)
     const [first, last] = this.#rangeOf(kind, range!, step !== undefined && !isHashed)
     const by = step === undefined ? 1 : this.#stepOf(kind, step, last - first + 1)
@@ -120,7 +120,8 @@ export class FieldReader {
     const inner = isHashed ? { text: text.slice(2, -1), position: position + 2 } : range
     const isSpread = !isHashed && text.includes('~')
     const [from, to, ...rest] = partsOf(inner, isSpread ? '~' : '-')
-    if (rest.length > 0) this.fault(rest[0]!.position, 'a range has two ends')
+    if (rest.length > 0)
+      this.fault(rest[0]!.position, 'a cron range must have exactly one start and one end, such as 9-17')
     const first = isSpread && from!.text === '' ? kind.first : this.valueOf(kind, from!)
     if (to === undefined) return [first, hasStep ? end : first]
     if (isSpread && to.text === '') return [first, kind.lastHashed ?? end]
@@ -128,7 +129,10 @@ export class FieldReader {
     const last = kind === WEEKDAY && named === 0 && first > 0 ? 7 : named
     if (first > last) {
       const [start, stop] = [kind.names?.[0] ?? kind.first, kind.names?.at(-1) ?? end]
-      this.fault(position, `a range goes up: write ${from!.text}-${stop},${start}-${to.text}`)
+      this.fault(
+        position,
+        `a cron range cannot wrap around: write ${from!.text}-${stop},${start}-${to.text} instead`,
+      )
     }
     return [first, last]
   }
@@ -136,18 +140,19 @@ export class FieldReader {
   #stepOf({ label }: FieldKind, { text, position }: Part, count: number): number {
     const step = /^\d{1,4}$/.test(text) ? Number(text) : 0
     if (step >= 1 && (step < count || step === 1 || Number.isNaN(count))) return step
-    const other = step >= count ? ' (for longer ones there is @every)' : ''
+    const other = step >= count ? '; use @every for longer intervals' : ''
     const last = Math.max(1, count - 1)
     this.fault(
       position,
-      `a step of the ${label} goes from 1 to ${last} here, not ${text || 'nothing'}${other}`,
+      `the step in the ${label} field must be from 1 to ${last}, got ${text || 'nothing'}${other}`,
     )
     return Number.NaN
   }
 
   /** A number below `count` that follows from the schedule's name, and is another one in each field. */
   #hashOf({ label }: FieldKind, { position }: Part, count: number): number {
-    if (this.#name === null) this.fault(position, 'H and ~ follow from the name of the schedule: give it one')
+    if (this.#name === null)
+      this.fault(position, 'H and ~ are derived from a hash of the schedule name: specify --name')
     return hashBelow(`${label}\n${this.#name}`, count)
   }
 }

@@ -65,51 +65,67 @@ describe('a pattern', () => {
   })
 
   it.each([
-    ['60 * * * *', 0, 'the minute is a number from 0 to 59, not 60'],
-    ['0 0 * foo *', 6, 'the month is a number from 1 to 12, or JAN to DEC, not FOO'],
-    ['0 1,,3 * * *', 4, 'the hour is a number from 0 to 23, and there is none here'],
-    ['0 22-2 * * *', 2, 'a range goes up: write 22-23,0-2'],
-    ['0 0 * * FRI-MON', 8, 'a range goes up: write FRI-SAT,SUN-MON'],
+    ['60 * * * *', 0, 'the minute must be a number from 0 to 59, got 60'],
+    ['0 0 * foo *', 6, 'the month must be a number from 1 to 12, or JAN to DEC, got FOO'],
+    ['0 1,,3 * * *', 4, 'the hour must be a number from 0 to 23, got nothing'],
+    ['0 22-2 * * *', 2, 'a cron range cannot wrap around: write 22-23,0-2 instead'],
+    ['0 0 * * FRI-MON', 8, 'a cron range cannot wrap around: write FRI-SAT,SUN-MON instead'],
     [
       '*/90 * * * *',
       2,
-      'a step of the minute goes from 1 to 59 here, not 90 (for longer ones there is @every)',
+      'the step in the minute field must be from 1 to 59, got 90; use @every for longer intervals',
     ],
-    ['0 */0 * * *', 4, 'a step of the hour goes from 1 to 23 here, not 0'],
-    ['1/2/3 * * * *', 4, 'one step is enough'],
-    ['0 0 * * L', 8, 'say of which weekday it is the last: FRIL'],
-    ['0 0 * * MON#6', 12, 'a month has a first to fifth MON, and a last one (L), not 6'],
-    ['0 0 30 2 *', 4, 'it would never run: there is no such day in any of its months'],
-    ['0 0 31 4,6,9,11 *', 4, 'it would never run: there is no such day in any of its months'],
-    ['0 0 0 29 2 * 2026-2027', 6, 'it would never run: there is no such day in any of its months'],
-    ['0 H * * *', 2, 'H and ~ follow from the name of the schedule: give it one'],
+    ['0 */0 * * *', 4, 'the step in the hour field must be from 1 to 23, got 0'],
+    ['1/2/3 * * * *', 4, 'a cron range can have only one /step'],
+    [
+      '0 0 * * L',
+      8,
+      'the day of the week is missing before L or #: for example, FRIL is the last Friday of the month',
+    ],
+    ['0 0 * * MON#6', 12, 'MON# must be followed by 1 to 5, or L for the last in the month, got 6'],
+    ['0 0 30 2 *', 4, 'the pattern would never run: that day does not occur in any of the selected months'],
+    [
+      '0 0 31 4,6,9,11 *',
+      4,
+      'the pattern would never run: that day does not occur in any of the selected months',
+    ],
+    [
+      '0 0 0 29 2 * 2026-2027',
+      6,
+      'the pattern would never run: that day does not occur in any of the selected months',
+    ],
+    ['0 H * * *', 2, 'H and ~ are derived from a hash of the schedule name: specify --name'],
     [
       ' 0 0 * *',
       1,
-      'a pattern has 5 fields (minute, hour, day, month, weekday), 6 with seconds before them, 7 with a year behind them: here are 4',
+      'a cron pattern needs 5 fields (minute, hour, day, month, weekday), 6 with leading seconds, or 7 with a trailing year, got 4',
     ],
-    ['', 0, 'there is no pattern'],
-    ['0 '.repeat(501), 1_000, 'a pattern has up to 1000 characters'],
-    ['CRON_TZ=UTC', 11, 'there is no pattern'],
+    ['', 0, 'the cron pattern is missing'],
+    ['0 '.repeat(501), 1_000, 'the cron pattern is longer than 1000 characters'],
+    ['CRON_TZ=UTC', 11, 'the cron pattern is missing'],
     [
       '@at 2026-02-30T12:00:00Z',
       4,
-      '@at takes a time such as 2026-12-24T18:00:00+01:00, not 2026-02-30T12:00:00Z',
+      '@at needs an RFC 3339 time such as 2026-12-24T18:00:00+01:00, got 2026-02-30T12:00:00Z',
     ],
-    ['@every 10', 7, '@every takes a time from 1s to 10000d, such as 90s or 1h30m, not 10'],
-    ['@every 1h/2h', 10, 'behind the / of @every stands a shorter time, such as 1h/5m'],
+    ['@every 10', 7, '@every needs a duration from 1s to 10000d, such as 90s or 1h30m, got 10'],
+    [
+      '@every 1h/2h',
+      10,
+      'the offset after / in @every must be a duration shorter than the interval, such as 1h/5m',
+    ],
     [
       '@at 2026-06-01T12:00:00',
       4,
-      '@at takes a time such as 2026-12-24T18:00:00+01:00, not 2026-06-01T12:00:00',
+      '@at needs an RFC 3339 time such as 2026-12-24T18:00:00+01:00, got 2026-06-01T12:00:00',
     ],
-    ['@daily 5', 7, 'nothing comes behind @daily'],
-    ['CRON_TZ=Europe/Berln @daily', 8, 'there is no time zone Europe/Berln: did you mean Europe/Berlin?'],
-    ['CRON_TZ=berlin @daily', 8, 'there is no time zone berlin: did you mean Europe/Berlin?'],
+    ['@daily 5', 7, 'unexpected text after @daily'],
+    ['CRON_TZ=Europe/Berln @daily', 8, 'unknown time zone Europe/Berln: did you mean Europe/Berlin?'],
+    ['CRON_TZ=berlin @daily', 8, 'unknown time zone berlin: did you mean Europe/Berlin?'],
     [
       'TZ=+02:00 @daily',
       3,
-      '+02:00 is no time zone: name a place, such as Europe/Berlin, or Etc/GMT-2 where clocks never change',
+      '+02:00 is a UTC offset, not a time zone: use an IANA name such as Europe/Berlin, or Etc/GMT-2 for a fixed offset',
     ],
   ])("'%s' is refused, and told where", (text, position, message) => {
     expect(faultOf(text)).toEqual({ message, position })
@@ -167,18 +183,30 @@ describe('a schedule', () => {
   })
 
   it.each<[ScheduleSettings, string]>([
-    [{ exclude: ['* * * * *'] }, 'it would never run: its start, end and exclusions leave nothing'],
-    [{ startMs: 2, endMs: 1 }, 'it would never run: its start, end and exclusions leave nothing'],
-    [{ exclude: ['* 25 * * *'] }, 'excluded * 25 * * *: the hour is a number from 0 to 23, not 25'],
-    [{ exclude: [' '] }, 'excluded  : there is no pattern'],
+    [
+      { exclude: ['* * * * *'] },
+      'the schedule would never run: its start, end and exclusions rule out every run time',
+    ],
+    [
+      { startMs: 2, endMs: 1 },
+      'the schedule would never run: its start, end and exclusions rule out every run time',
+    ],
+    [
+      { exclude: ['* 25 * * *'] },
+      "invalid exclusion '* 25 * * *': the hour must be a number from 0 to 23, got 25",
+    ],
+    [{ exclude: [' '] }, "invalid exclusion ' ': the cron pattern is missing"],
     [
       { exclude: ['2026-02-30'] },
-      'excluded 2026-02-30: a pattern has 5 fields (minute, hour, day, month, weekday), 6 with seconds before them, 7 with a year behind them: here is 1',
+      "invalid exclusion '2026-02-30': a cron pattern needs 5 fields (minute, hour, day, month, weekday), 6 with leading seconds, or 7 with a trailing year, got 1",
     ],
-    [{ exclude: new Array(21).fill('* * 1 * *') }, 'up to 20 patterns and 1000 dates can be excluded'],
-    [{ limit: 3 }, 'a limit counts from the start, and there is none'],
-    [{ jitterMs: 5 }, 'jitter follows from the name of the schedule: give it one'],
-    [{ zone: 'Mars' }, 'there is no time zone Mars: name a place, such as Europe/Berlin'],
+    [
+      { exclude: new Array(21).fill('* * 1 * *') },
+      'too many exclusions: a schedule can exclude at most 20 patterns and 1000 dates',
+    ],
+    [{ limit: 3 }, 'a schedule with a run limit also needs a start time to count from'],
+    [{ jitterMs: 5 }, 'jitter is derived from a hash of the schedule name: specify --name'],
+    [{ zone: 'Mars' }, 'unknown time zone Mars: use an IANA name such as Europe/Berlin'],
   ])('with %o is refused', (settings, message) => {
     expect(faultOf('@daily', settings)).toEqual({ message, position: null })
   })

@@ -54,29 +54,31 @@ export function parseSchedule(
   if (words instanceof ScheduleFault) return words
   const prefix = /^(?:CRON_TZ|TZ)=/.exec(words[0]?.text ?? '')?.[0]
   const named = prefix === undefined ? null : behind(words.shift()!, prefix)
-  if (words.length === 0) return new ScheduleFault('there is no pattern', text.length)
+  if (words.length === 0) return new ScheduleFault('the cron pattern is missing', text.length)
   const timetable = timetableOf(words, name)
   if (timetable instanceof ScheduleFault) return timetable
   // It takes longer than all else.
   const zone = zoneOf(named, settings.zone, zones)
   if (zone instanceof ScheduleFault) return zone
   if (jitterMs > 0 && name === null)
-    return new ScheduleFault('jitter follows from the name of the schedule: give it one')
+    return new ScheduleFault('jitter is derived from a hash of the schedule name: specify --name')
   const excluded = exclusionsOf(settings.exclude ?? [], name)
   if (excluded instanceof ScheduleFault) return excluded
   const schedule = { timetable, zone, dst, name, jitterMs, ...excluded, startMs, endMs }
   const isNarrowed = settings.exclude !== undefined || endMs < Number.POSITIVE_INFINITY || startMs > 0
   if (isNarrowed && timetable.kind !== 'manual' && nextRun(schedule, startMs - 1) === null)
-    return new ScheduleFault('it would never run: its start, end and exclusions leave nothing')
+    return new ScheduleFault(
+      'the schedule would never run: its start, end and exclusions rule out every run time',
+    )
   return settings.limit === undefined ? schedule : limited(schedule, settings)
 }
 
 /** The words of a text, of which there is one at least. */
 function wordsOf(text: string): Part[] | ScheduleFault {
   if (text.length > TEXT_LENGTH_MAX)
-    return new ScheduleFault(`a pattern has up to ${TEXT_LENGTH_MAX} characters`, TEXT_LENGTH_MAX)
+    return new ScheduleFault(`the cron pattern is longer than ${TEXT_LENGTH_MAX} characters`, TEXT_LENGTH_MAX)
   const words = [...text.matchAll(/\S+/g)].map((match) => ({ text: match[0], position: match.index }))
-  return words.length === 0 ? new ScheduleFault('there is no pattern', text.length) : words
+  return words.length === 0 ? new ScheduleFault('the cron pattern is missing', text.length) : words
 }
 
 function behind({ text, position }: Part, prefix: string): Part {
@@ -87,7 +89,10 @@ function behind({ text, position }: Part, prefix: string): Part {
 function zoneOf(named: Part | null, set: string | undefined, zones: Zones): TimeZone | ScheduleFault {
   const position = named?.position ?? null
   if (named !== null && set !== undefined && named.text !== set)
-    return new ScheduleFault(`the zone is set to ${set}, and the pattern says ${named.text}`, position)
+    return new ScheduleFault(
+      `conflicting time zones: the schedule specifies ${set}, but its pattern specifies ${named.text}`,
+      position,
+    )
   const found = zones.find(named?.text ?? set ?? 'UTC')
   return typeof found === 'string' ? new ScheduleFault(found, position) : found
 }
@@ -100,7 +105,7 @@ function timetableOf(words: readonly Part[], name: string | null): Timetable | S
   const surplus = words[takesOne ? 2 : 1]
   if (command.startsWith('@') && surplus !== undefined)
     return new ScheduleFault(
-      `nothing comes behind ${takesOne ? `${first!.text} ${second!.text}` : first!.text}`,
+      `unexpected text after ${takesOne ? `${first!.text} ${second!.text}` : first!.text}`,
       surplus.position,
     )
   if (command === '@every') return everyOf(argument)
@@ -109,7 +114,10 @@ function timetableOf(words: readonly Part[], name: string | null): Timetable | S
   const named = NAMED_PATTERNS[command]
   if (command.startsWith('@') && named === undefined) {
     const known = [...Object.keys(NAMED_PATTERNS), '@every 1h', '@at TIME', '@manually'].join(', ')
-    return new ScheduleFault(`there is no ${first!.text}, but ${known}`, first!.position)
+    return new ScheduleFault(
+      `unknown schedule shorthand ${first!.text}: expected one of ${known}`,
+      first!.position,
+    )
   }
   const fields = named === undefined ? words : partsOf({ text: named, position: first!.position }, ' ')
   const pattern = patternOf(fields, '0', name)
@@ -133,11 +141,14 @@ function everyOf({ text, position }: Part): Timetable | ScheduleFault {
   const phaseMs = phase === undefined ? 0 : durationOf(phase.text)
   if (everyMs === null || everyMs < EVERY_MS_MIN || everyMs > EVERY_MS_MAX)
     return new ScheduleFault(
-      `@every takes a time from 1s to 10000d, such as 90s or 1h30m, not ${text || 'nothing'}`,
+      `@every needs a duration from 1s to 10000d, such as 90s or 1h30m, got ${text || 'nothing'}`,
       position,
     )
   if (phaseMs === null || phaseMs >= everyMs)
-    return new ScheduleFault(`behind the / of @every stands a shorter time, such as 1h/5m`, phase!.position)
+    return new ScheduleFault(
+      'the offset after / in @every must be a duration shorter than the interval, such as 1h/5m',
+      phase!.position,
+    )
   return { kind: 'every', everyMs, phaseMs }
 }
 
@@ -156,7 +167,7 @@ function atOf({ text, position }: Part): Timetable | ScheduleFault {
   const atMs = isComplete && dayOf(text.slice(0, 10)) !== null ? Date.parse(text) : Number.NaN
   if (!Number.isNaN(atMs)) return { kind: 'at', atMs }
   return new ScheduleFault(
-    `@at takes a time such as 2026-12-24T18:00:00+01:00, not ${text || 'nothing'}`,
+    `@at needs an RFC 3339 time such as 2026-12-24T18:00:00+01:00, got ${text || 'nothing'}`,
     position,
   )
 }
@@ -176,13 +187,14 @@ function exclusionsOf(
     }
     const words = wordsOf(text)
     const pattern = words instanceof ScheduleFault ? words : patternOf(words, '*', name)
-    if (pattern instanceof ScheduleFault) return new ScheduleFault(`excluded ${text}: ${pattern.message}`)
+    if (pattern instanceof ScheduleFault)
+      return new ScheduleFault(`invalid exclusion '${text}': ${pattern.message}`)
     exclusions.push(pattern)
   }
   if (exclusions.length <= EXCLUDED_PATTERNS_MAX && excludedDays.size <= EXCLUDED_DATES_MAX)
     return { exclusions, excludedDays }
   return new ScheduleFault(
-    `up to ${EXCLUDED_PATTERNS_MAX} patterns and ${EXCLUDED_DATES_MAX} dates can be excluded`,
+    `too many exclusions: a schedule can exclude at most ${EXCLUDED_PATTERNS_MAX} patterns and ${EXCLUDED_DATES_MAX} dates`,
   )
 }
 
@@ -195,8 +207,10 @@ function dayOf(date: string): number | null {
 
 /** A schedule that ends with the last of so many runs. */
 function limited(schedule: Schedule, { limit = 0, startMs }: ScheduleSettings): Schedule | ScheduleFault {
-  if (startMs === undefined) return new ScheduleFault('a limit counts from the start, and there is none')
-  if (limit < 1 || limit > LIMIT_MAX) return new ScheduleFault(`a limit goes from 1 to ${LIMIT_MAX}`)
+  if (startMs === undefined)
+    return new ScheduleFault('a schedule with a run limit also needs a start time to count from')
+  if (limit < 1 || limit > LIMIT_MAX)
+    return new ScheduleFault(`the run limit must be from 1 to ${LIMIT_MAX}, got ${limit}`)
   let lastMs = startMs
   let count = 0
   for (const at of runs(schedule, startMs - 1)) {

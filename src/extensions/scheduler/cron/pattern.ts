@@ -68,7 +68,7 @@ export class CronPattern {
     if (fields.length < 5 || fields.length > 7) {
       faults.add(
         position,
-        `a pattern has 5 fields (minute, hour, day, month, weekday), 6 with seconds before them, 7 with a year behind them: here ${fields.length === 1 ? 'is 1' : `are ${fields.length}`}`,
+        `a cron pattern needs 5 fields (minute, hour, day, month, weekday), 6 with leading seconds, or 7 with a trailing year, got ${fields.length}`,
       )
       return null
     }
@@ -77,7 +77,10 @@ export class CronPattern {
     const pattern = new CronPattern(new FieldReader(name, faults), whole)
     if (faults.first !== null) return null
     if (pattern.#mayHaveDays() && pattern.nextWall(0) !== null) return pattern
-    faults.add(whole[3]!.position, 'it would never run: there is no such day in any of its months')
+    faults.add(
+      whole[3]!.position,
+      'the pattern would never run: that day does not occur in any of the selected months',
+    )
     return null
   }
 

@@ -26,8 +26,8 @@ function wrongZone(name: string): string {
   if (offset !== null || /\d:?\d\d$/.test(name)) {
     const [, sign, hours] = offset ?? []
     const fixed =
-      hours === undefined ? '' : `, or Etc/GMT${sign === '+' ? '-' : '+'}${hours} where clocks never change`
-    return `${name} is no time zone: name a place, such as Europe/Berlin${fixed}`
+      hours === undefined ? '' : `, or Etc/GMT${sign === '+' ? '-' : '+'}${hours} for a fixed offset`
+    return `${name} is a UTC offset, not a time zone: use an IANA name such as Europe/Berlin${fixed}`
   }
   const zones = Intl.supportedValuesOf('timeZone')
   const places = new Map(zones.map((zone) => [zone.slice(zone.lastIndexOf('/') + 1), zone]))
@@ -36,6 +36,6 @@ function wrongZone(name: string): string {
     ...nearestNames(name, zones, 1),
     ...nearestNames(place, places.keys(), 1).map((one) => places.get(one)!),
   ]
-  const hint = near.length === 0 ? 'name a place, such as Europe/Berlin' : `did you mean ${near[0]}?`
-  return `there is no time zone ${name}: ${hint}`
+  const hint = near.length === 0 ? 'use an IANA name such as Europe/Berlin' : `did you mean ${near[0]}?`
+  return `unknown time zone ${name}: ${hint}`
 }

@@ -85,7 +85,7 @@ describe('a schedule that depends on others', () => {
     work('c')
     rig.pass(MINUTE)
     expect(rig.ask({ kind: 'show', id: 'b' })).toMatchObject({
-      state: { waitsFor: 'there is no topic runs', schedule: { progress: { runs: 0, missed: 0 } } },
+      state: { waitsFor: 'topic runs does not exist', schedule: { progress: { runs: 0, missed: 0 } } },
     })
     rig.restart()
     rig.hasTopic = true
@@ -121,7 +121,7 @@ describe('a schedule that depends on others', () => {
     const reply = rig.put('a', { pattern: '@manually', depends_on: { any: [{ id: 'c' }] } })
     expect(reply).toMatchObject({ problem: 'wrong-dependencies', detail: expect.stringContaining('itself') })
     expect(rig.do({ kind: 'delete', id: 'b' })).toMatchObject({
-      detail: expect.stringContaining('c depends'),
+      detail: expect.stringContaining('because c depends'),
     })
     for (const id of ['c', 'b', 'a']) expect(rig.do({ kind: 'delete', id }).kind).toBe('schedule')
   })

@@ -64,11 +64,13 @@ export function dependencyFault(
         way.pop()
         continue
       }
-      if (onWay.has(next)) return `${next} would depend on itself, as ${last.id} depends on it`
+      if (onWay.has(next))
+        return `dependency cycle: schedule ${next} would depend on itself through ${last.id}`
       if (seen.has(next)) continue
       const left = parentsOf(next)
-      if (left === undefined) return `${last.id} depends on ${next}, and there is no such schedule`
-      if (seen.size + way.length > LOOKED_AT_MAX) return `${first} would depend on too many others`
+      if (left === undefined) return `schedule ${last.id} depends on ${next}, which does not exist`
+      if (seen.size + way.length > LOOKED_AT_MAX)
+        return `schedule ${first} would have too many direct and indirect dependencies`
       way.push({ id: next, left })
       onWay.add(next)
     }

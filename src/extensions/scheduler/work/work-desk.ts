@@ -92,7 +92,7 @@ export class WorkDesk {
         return this.#give(command.worker)
       case 'expire': {
         const run = this.#runOf(command)
-        const { error = 'its worker was not heard of any more' } = command
+        const { error = 'the lease expired because the worker did not renew it' } = command
         return run === undefined ? NOTHING : this.#failed(run, error, now)
       }
     }
@@ -124,7 +124,12 @@ export class WorkDesk {
     }
     const { deadlineMs } = run.work
     if (deadlineMs !== null && deadlineMs <= now.wallMs)
-      return this.#over(run, run.work.isCancelled ? 'cancelled' : 'failed', 'it was not over in time', now)
+      return this.#over(
+        run,
+        run.work.isCancelled ? 'cancelled' : 'failed',
+        'the run exceeded its deadline',
+        now,
+      )
     return this.#offered(run, now)
   }
 

@@ -71,10 +71,10 @@ it('a run goes to the next worker where one has gone while it waited', async () 
 })
 
 it.each([
-  [{ target: {} }, 'target has either topic, webhook or worker'],
-  [{ target: { topic: 'a', worker: 'b' } }, 'target has either topic, webhook or worker'],
-  [{ target: { worker: 'b', key: 'c' } }, 'target has a key with topic alone'],
-  [{ target: { topic: 'a' }, overlap: 'skip' }, 'overlap is for runs that a worker does'],
+  [{ target: {} }, 'target must have exactly one of topic, webhook and worker'],
+  [{ target: { topic: 'a', worker: 'b' } }, 'target must have exactly one of topic, webhook and worker'],
+  [{ target: { worker: 'b', key: 'c' } }, 'target.key cannot be used with a worker target'],
+  [{ target: { topic: 'a' }, overlap: 'skip' }, 'overlap requires a target with worker or lease_ms'],
 ])('what can not be is refused with the reason: %j', async (definition, detail) => {
   expect(await ask('PUT', '/schedules/wrong', { pattern: '@daily', ...definition })).toMatchObject({
     status: 400,

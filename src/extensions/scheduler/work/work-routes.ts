@@ -4,6 +4,7 @@ import { lackingOf } from '../../../base/rights.ts'
 import { isRefused } from '../../../machine/answers.ts'
 import { problem, refusedProblem } from '../problem.ts'
 import { rightToWork } from '../rights.ts'
+import { DOCS } from '../route-docs.ts'
 import { runBody } from '../run-body.ts'
 import { scheduleOf } from '../run-book.ts'
 import { timeText } from '../run-record.ts'
@@ -36,7 +37,7 @@ export function workRoutes(schedules: Schedules): readonly HttpRoute[] {
       audience: 'anyone',
       needs: { operation: 'read', type: 'group', by: 'worker' },
       operation: 'takeRun',
-      summary: 'Take a run that is to be done, or wait for one',
+      ...DOCS.takeRun,
       waits: (body) => (body as TakeBody).wait_ms > 0,
       parameters: WORKER_PARAMETERS,
       body: TAKE,
@@ -48,7 +49,7 @@ export function workRoutes(schedules: Schedules): readonly HttpRoute[] {
       path: '/v1/runs/:run_id/renew',
       ...OF_RUN,
       operation: 'renewRun',
-      summary: 'Keep a run, and hear whether it is to be stopped',
+      ...DOCS.renewRun,
       body: HELD_RUN,
       answers: { 200: RUN },
       handle: (request) => report(schedules, 'renew', request),
@@ -58,7 +59,7 @@ export function workRoutes(schedules: Schedules): readonly HttpRoute[] {
       path: '/v1/runs/:run_id/complete',
       ...OF_RUN,
       operation: 'completeRun',
-      summary: 'Tell that a run is done',
+      ...DOCS.completeRun,
       body: HELD_RUN,
       answers: { 200: RUN },
       handle: (request) => report(schedules, 'complete', request),
@@ -68,7 +69,7 @@ export function workRoutes(schedules: Schedules): readonly HttpRoute[] {
       path: '/v1/runs/:run_id/fail',
       ...OF_RUN,
       operation: 'failRun',
-      summary: 'Tell that a run has failed',
+      ...DOCS.failRun,
       body: FAILED_RUN,
       answers: { 200: RUN },
       handle: (request) => report(schedules, 'fail', request),
@@ -91,7 +92,11 @@ async function take(schedules: Schedules, request: HttpRequest): Promise<HttpAns
   const reply = await schedules.submit({ kind: 'work', work: { kind: 'take', ask, waitMs } }, request)
   aborted.removeEventListener('abort', leave)
   if (isRefused(reply)) return refusedProblem(reply)
-  if (reply.kind === 'too-many-workers') return problem('too-many-workers', `too many wait as ${worker}`)
+  if (reply.kind === 'too-many-workers')
+    return problem(
+      'too-many-workers',
+      `too many workers named ${worker} are waiting for a run: try again later`,
+    )
   if (reply.kind !== 'taken') return jsonAnswer(200, { run: null })
   const { run, target } = reply
   return jsonAnswer(200, {
@@ -134,6 +139,10 @@ async function report(
   const work: WorkCommand = kind === 'fail' ? { kind, runId, token, error } : { kind, runId, token }
   const reply = await schedules.submit({ kind: 'work', work }, request)
   if (isRefused(reply)) return refusedProblem(reply)
-  if (reply.kind !== 'run') return problem('run-lost', `${runId} is not held by the token ${token} any more`)
+  if (reply.kind !== 'run')
+    return problem(
+      'run-lost',
+      `token ${token} does not hold the lease on run ${runId}: the lease expired or the run has ended`,
+    )
   return jsonAnswer(200, runBody({ schedule: scheduleOf(runId), run: reply.run }))
 }

@@ -1,0 +1,28 @@
+const RECORD = {
+  schedule_id: 'reminder-42',
+  partition: 0,
+  offset: 17,
+  scheduled_for: '2026-12-24T18:00:00.000Z',
+}
+
+/** Summaries, descriptions and examples of the delayed record operations in the OpenAPI document. */
+export const DOCS = {
+  listDelayed: {
+    summary: 'List pending delayed records',
+    description:
+      'Returns the position and due time of each record in a delay topic that has not been delivered yet, and their total count.',
+    example: {
+      parameters: { topic: 'orders.delay' },
+      response: { waiting: 1, records: [RECORD], next: null },
+    },
+  },
+  cancelDelayed: {
+    summary: 'Cancel a delayed record',
+    description:
+      'Cancels a pending record so that it is never delivered. Fails with 404 if no pending record has this ID, for example because it was already delivered.',
+    example: {
+      parameters: { topic: 'orders.delay', schedule_id: 'reminder-42' },
+      response: { schedule_id: 'reminder-42' },
+    },
+  },
+} as const
