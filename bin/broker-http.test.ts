@@ -44,7 +44,7 @@ it('of several brokers the first that is there is asked', async () => {
   const http = new BrokerHttp(new FakeIo(), { http: parseHttpBrokers(`${gone},http://${there}`) })
   expect(await http.askJson('GET', '/')).toEqual({ status: 200, isOk: true, body: {} })
   const nobody = new BrokerHttp(new FakeIo(), { http: parseHttpBrokers(`${gone},${gone}`) })
-  await expect(nobody.ask('/')).rejects.toThrow(`no broker serves HTTP at ${gone} or ${gone} (`)
+  await expect(nobody.ask('/')).rejects.toThrow(`cannot reach the broker's HTTP API at ${gone} or ${gone} (`)
 })
 
 it('one that hangs is asked nothing where there are others', async () => {
@@ -65,7 +65,7 @@ it('one that no longer answers is not asked again where there are others', async
   const there = await serve((_request, response) => response.end('{}'))
   const http = new BrokerHttp(new FakeIo(), { http: parseHttpBrokers(`${hanging},${there}`) })
   const late = http.ask('/', { signal: AbortSignal.timeout(0) })
-  await expect(late).rejects.toThrow(`the broker at ${hanging} does not answer`)
+  await expect(late).rejects.toThrow(`the HTTP request to the broker at ${hanging} timed out`)
   expect((await http.ask('/')).ok).toBe(true)
 })
 

@@ -60,7 +60,7 @@ describe('the log of a broker', () => {
     const told = lines.map((line) => JSON.parse(line) as { msg: string; count?: number })
     expect(told.map(({ msg, count }) => [msg, count])).toEqual([
       ['read', undefined],
-      ['log lines were dropped: nobody read them', 5],
+      ['dropped log lines because stderr was not being read fast enough', 5],
       ['read again', undefined],
     ])
   })

@@ -5,24 +5,24 @@ import { describe, expect, it } from 'vitest'
 import { systemEnvironment } from '../src/base/environment.ts'
 import { nodeFileSystem } from '../src/storage/files/node-file-system.ts'
 import { FakeIo } from '../test/support/fake-io.ts'
+import { loadPackagesExcept } from '../test/support/missing-packages.ts'
 import { testDirectory } from '../test/support/test-directory.ts'
-import {
-  checkAddons,
-  checkClock,
-  checkNode,
-  checkOpenFiles,
-  type Diagnosis,
-  syncDiagnosis,
-} from './doctor-checks.ts'
+import { checkAddons, checkClock, checkNode, checkOpenFiles, syncDiagnosis } from './doctor-checks.ts'
 import { run } from './program.ts'
 
 const folder = testDirectory()
+
+interface CheckResult {
+  readonly check: string
+  readonly status: string
+  readonly message: string
+}
 
 async function doctor(
   data: string,
   listen = '127.0.0.1:0',
   ...more: readonly string[]
-): Promise<{ exitCode: number; found: Diagnosis[] }> {
+): Promise<{ exitCode: number; found: CheckResult[] }> {
   const io = new FakeIo(systemEnvironment)
   const exitCode = await run(['doctor', '--json', '--data', data, '--listen', listen, ...more], io)
   return {
@@ -30,12 +30,12 @@ async function doctor(
     found: io.outText
       .split('\n')
       .slice(0, -1)
-      .map((line) => JSON.parse(line) as Diagnosis),
+      .map((line) => JSON.parse(line) as CheckResult),
   }
 }
 
-const verdictOf = (found: readonly Diagnosis[], check: string): string | undefined =>
-  found.find((diagnosis) => diagnosis.check.startsWith(check))?.verdict
+const verdictOf = (found: readonly CheckResult[], check: string): string | undefined =>
+  found.find((diagnosis) => diagnosis.check.startsWith(check))?.status
 
 describe('doctor', () => {
   it('looks at a directory that is still to be made, and leaves nothing behind', async () => {
@@ -60,9 +60,9 @@ describe('doctor', () => {
     lock.release()
     server.close()
     expect(exitCode).toBe(1)
-    expect(found.filter(({ verdict }) => verdict === 'bites').map(({ what }) => what)).toEqual([
-      expect.stringContaining('in use: stop what listens there'),
-      expect.stringContaining('choose another with --http'),
+    expect(found.filter(({ status }) => status === 'fail').map(({ message }) => message)).toEqual([
+      expect.stringContaining('already in use: stop the process that uses this port'),
+      expect.stringContaining('choose another port with --http'),
       expect.stringContaining('in use by process 1'),
     ])
   })
@@ -70,22 +70,22 @@ describe('doctor', () => {
   it('bites at what is no directory, and at a journal that cannot be believed', async () => {
     const file = join(folder, 'file')
     writeFileSync(file, '')
-    expect(verdictOf((await doctor(file)).found, 'data directory')).toBe('bites')
+    expect(verdictOf((await doctor(file)).found, 'data directory')).toBe('fail')
     const data = join(folder, 'damaged')
     mkdirSync(data)
     writeFileSync(join(data, 'raft.snapshot'), 'nonsense')
     const { exitCode, found } = await doctor(data)
     expect(exitCode).toBe(1)
     expect(found.find(({ check }) => check === 'journal')).toMatchObject({
-      verdict: 'bites',
-      what: expect.stringContaining(`millrace log check ${data}`),
+      status: 'fail',
+      message: expect.stringContaining(`millrace log check ${data}`),
     })
   })
 
   it('shows a line for each thing', async () => {
     const io = new FakeIo(systemEnvironment)
     await run(['doctor', '--data', join(folder, 'c'), '--listen', '127.0.0.1:0'], io)
-    expect(io.outText).toMatch(/^ok {6}node {18}Node \d+/)
+    expect(io.outText).toMatch(/^ok {4}node {18}Node \d+/)
   })
 })
 
@@ -108,14 +108,13 @@ describe('what would bite', () => {
     expect(diagnosis.verdict).toBe(verdict)
   })
 
-  it('names the native package that does not load', () => {
-    const missing = checkAddons((name) => {
-      if (name === 'fs-ext') throw new Error('no such module\nand so on')
-    })
-    expect(missing).toContainEqual({
+  it('reports a missing native package only if its fallback is missing too', () => {
+    const checkWithout = (...missing: string[]) => checkAddons(loadPackagesExcept(...missing))
+    expect(checkWithout('fs-ext', 'lz4')).toMatchObject([{ verdict: 'ok' }])
+    expect(checkWithout('fs-ext', 'koffi')).toContainEqual({
       check: 'addons',
       verdict: 'bites',
-      what: 'fs-ext does not load, the data directory cannot be locked: npm rebuild fs-ext (no such module)',
+      what: expect.stringMatching(/^the broker cannot start: .*neither fs-ext nor koffi loads.*npm ci/),
     })
   })
 })

@@ -28,19 +28,19 @@ describe('the format of a line', () => {
   })
 
   it.each([
-    ['<%v>', 'v>', "line 7 does not begin with '<'"],
-    ['%k=%v', 'kv', "line 7 has no '=' behind its %k"],
-    ['<%v>', '<v>>', 'line 7 is longer than --format says'],
-    ['%p %v', 'x v', "line 7 has 'x' for its %p, which is no whole number"],
-    ['%h %v', '=1 v', "line 7 has '=1' for a header"],
+    ['<%v>', 'v>', "line 7 does not start with '<'"],
+    ['%k=%v', 'kv', "line 7 has no '=' after %k"],
+    ['<%v>', '<v>>', 'line 7 has extra text after the end of the --format pattern'],
+    ['%p %v', 'x v', "line 7 has 'x' for %p, which must be a non-negative integer"],
+    ['%h %v', '=1 v', "line 7 has an invalid header '=1'"],
   ])('%j refuses %j', (format, line, message) => {
     expect(() => read(format, line)).toThrow(message)
   })
 
   it.each([
-    ['%k%v', 'something must stand between %k and %v'],
-    ['%v %v', 'names %v twice'],
-    ['text', 'names nothing'],
+    ['%k%v', 'needs a separator between %k and %v'],
+    ['%v %v', 'contains %v more than once'],
+    ['text', 'must contain at least one of'],
     ['%z', "unknown token '%z'"],
   ])('%j is none', (format, message) => {
     expect(() => compileLineFormat(format)).toThrow(message)

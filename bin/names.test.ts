@@ -18,7 +18,7 @@ describe('partitions of topics', () => {
     expect(parseSelection('t')).toEqual({ topic: 't', partitions: null })
     expect(parseSelection('t:0,12')).toEqual({ topic: 't', partitions: [0, 12] })
     for (const text of ['', ':1', 't:', 't:x', 't:1:2', 't:1,'])
-      expect(() => parseSelection(text)).toThrow('--topic takes NAME')
+      expect(() => parseSelection(text)).toThrow(`invalid --topic '${text}': expected NAME`)
   })
 
   it('are all that are not left out', () => {
@@ -27,7 +27,7 @@ describe('partitions of topics', () => {
     expect([isSelected(selections, 't', 1), isSelected(selections, 't', 2)]).toEqual([true, false])
     expect([isSelected(selections, 'u', 9), isSelected(selections, 'v', 1)]).toEqual([true, false])
     expect(parseSelections(['t'], 3)).toEqual([{ topic: 't', partitions: [3] }])
-    expect(() => parseSelections(undefined, 3)).toThrow('--partition needs exactly one --topic')
+    expect(() => parseSelections(undefined, 3)).toThrow('--partition requires exactly one --topic')
   })
 })
 
@@ -43,7 +43,9 @@ describe('lines of offsets', () => {
   })
 
   it('that are none are named by their number', () => {
-    expect(() => parseOffsetLines('a 0 17\nb 1', 'f')).toThrow('line 2 of f is not TOPIC PARTITION OFFSET')
-    expect(() => parseOffsetLines('a 0 -1', 'f')).toThrow('line 1 of f')
+    expect(() => parseOffsetLines('a 0 17\nb 1', 'f')).toThrow(
+      'invalid line 2 in f: expected TOPIC PARTITION OFFSET',
+    )
+    expect(() => parseOffsetLines('a 0 -1', 'f')).toThrow('invalid line 1 in f')
   })
 })

@@ -57,7 +57,7 @@ describe('help', () => {
     const io = new FakeIo()
     io.columns = 60
     expect(await run(['--help'], io)).toBe(0)
-    expect(io.outText).toContain('Exit codes: 0 done, 1 failed, 2 wrong command line')
+    expect(io.outText).toContain('Exit codes: 0 success, 1 failure, 2 usage error')
     expect(io.outText).not.toContain('\x1b[')
   })
 
@@ -65,7 +65,7 @@ describe('help', () => {
     const io = new FakeIo()
     io.colourOut = true
     await run(['--help'], io)
-    expect(io.outText).toContain('\x1b[1mCommands:\x1b[22m')
+    expect(io.outText).toContain('\x1b[1mTopics and records:\x1b[22m')
   })
 })
 
@@ -75,42 +75,42 @@ describe('a wrong command line', () => {
     [['help', 'topc'], "unknown command 'topc'\n(Did you mean topic?)"],
     [['help', 'topic', 'crate'], "unknown command 'topic crate'\n(Did you mean create?)"],
     [['help', 'produce', 'x'], "unknown command 'produce x'"],
-    [['start', '--listen', 'SSL://a:1'], 'only PLAINTEXT:// is served here, not SSL://'],
+    [['start', '--listen', 'SSL://a:1'], 'supports only PLAINTEXT://, not SSL://'],
     [['start', '--advertise', ':9092'], 'with a host that clients can reach'],
-    [['start', '--http', 'https://a:1'], 'only http:// is served here'],
+    [['start', '--http', 'https://a:1'], 'supports only http://'],
     [['topic', 'create'], "missing required argument 'name'"],
-    [['topic', 'create', 't', '--partitions', '0'], 'it must be at least 1'],
-    [['topic', 'create', 't', '--partitions', 'x'], 'it must be a whole number'],
-    [['topic', 'create', 't', '--config', 'x'], 'it must be of the form name=value'],
+    [['topic', 'create', 't', '--partitions', '0'], 'expected a positive integer'],
+    [['topic', 'create', 't', '--partitions', 'x'], 'expected an integer'],
+    [['topic', 'create', 't', '--config', 'x'], 'expected NAME=VALUE'],
     [['topic', 'delete'], "missing required argument 'name'"],
-    [['produce', 't', '--acks', '2'], 'it must be all, 1 or 0'],
+    [['produce', 't', '--acks', '2'], 'expected all, 1 or 0'],
     [['produce', 't', '--compression', 'zip'], 'Allowed choices are none, gzip, snappy, lz4, zstd'],
     [['consume', 't', '--format', '%z'], "unknown token '%z'"],
-    [['consume', 't', '--count', '0'], 'it must be at least 1'],
-    [['topic', 'create', 't', '-p', 'x'], 'it must be a whole number'],
-    [['produce', 't', '--format', '%k%v'], 'something must stand between %k and %v'],
-    [['consume', 't', '-p', '0,x'], 'it must be a whole number'],
+    [['consume', 't', '--count', '0'], 'expected a positive integer'],
+    [['topic', 'create', 't', '-p', 'x'], 'expected an integer'],
+    [['produce', 't', '--format', '%k%v'], 'needs a separator between %k and %v'],
+    [['consume', 't', '-p', '0,x'], 'expected an integer'],
     [['records', 'delete', 't'], "required option '-o, --before <position>' not specified"],
-    [['group', 'reset-offsets', 'g', '--shift-by', 'x'], 'it must be a whole number'],
-    [['config', 'get', 'table', 't'], 'it must be topic, broker, group'],
+    [['group', 'reset-offsets', 'g', '--shift-by', 'x'], 'expected an integer'],
+    [['config', 'get', 'table', 't'], 'expected one of topic, broker, group'],
     [['completion', 'csh'], 'Allowed choices are bash, zsh, fish'],
-    [['doctor', '--listen', '9092'], 'it must be HOST:PORT'],
-    [['start', '--http', '9644'], 'it must be HOST:PORT'],
+    [['doctor', '--listen', '9092'], 'expected HOST:PORT'],
+    [['start', '--http', '9644'], 'expected HOST:PORT'],
     [['start', '--log-format', 'xml'], 'Allowed choices are json, pretty'],
-    [['profile', 'cpu', '--seconds', '301'], 'it must be above 0 and up to 300'],
-    [['bench', '--rate', '0'], 'it must be at least 1'],
-    [['start', '--listen', '9092'], 'it must be HOST:PORT'],
+    [['profile', 'cpu', '--seconds', '301'], 'greater than 0 and at most 300'],
+    [['bench', '--rate', '0'], 'expected a positive integer'],
+    [['start', '--listen', '9092'], 'expected HOST:PORT'],
     [['start', '--nonsense'], "unknown option '--nonsense'"],
-    [['start', '--data', ''], 'the directory has no name'],
-    [['unsafe-recover', ''], 'the directory has no name'],
-    [['backup', 'create', ''], 'the directory has no name'],
-    [['backup', 'restore', '/nonexistent', '--data', ''], 'the directory has no name'],
+    [['start', '--data', ''], 'the directory path is empty'],
+    [['unsafe-recover', ''], 'the directory path is empty'],
+    [['backup', 'create', ''], 'the directory path is empty'],
+    [['backup', 'restore', '/nonexistent', '--data', ''], 'the directory path is empty'],
     [['backup', 'create', 's3://'], 'it must be a directory, or s3://BUCKET/PREFIX'],
     [['backup', 'schedule', 'gs://bucket/there'], 'it must be a directory, or s3://BUCKET/PREFIX'],
     [['backup', 'verify', 's3:/bucket'], 'it must be a directory, or s3://BUCKET/PREFIX'],
     [['start', '--set', 'no.such.option=1', '--data', '/nonexistent'], 'no.such.option'],
-    [['start', '--config', '/nonexistent/file'], 'there is no file /nonexistent/file'],
-    [['topic', 'list', '--bootstrap', 'a:b:c'], "'a:b:c' is not a bootstrap address"],
+    [['start', '--config', '/nonexistent/file'], 'file not found: /nonexistent/file'],
+    [['topic', 'list', '--bootstrap', 'a:b:c'], "invalid bootstrap address 'a:b:c'"],
   ])('%j exits with 2 and says what is wrong', async (words, message) => {
     const { exitCode, out, notes } = await say(...words)
     expect(exitCode).toBe(2)
@@ -122,7 +122,7 @@ describe('a wrong command line', () => {
     [['broker', 'drain', 'x', '--json'], "'x' is invalid for argument 'id'"],
     [['broker', 'drain', '--json'], "missing required argument 'id'"],
     [['--json', 'broker', 'drian', '3'], "unknown command 'drian'"],
-    [['broker', '--json'], 'no command is named'],
+    [['broker', '--json'], 'missing command'],
   ])('%j is told as one object', async (words, message) => {
     const { exitCode, io } = await say(...words)
     expect(exitCode).toBe(2)
@@ -137,7 +137,7 @@ describe('a broker that cannot be reached', () => {
     const { exitCode, notes } = await say('topic', 'list', '--bootstrap', '127.0.0.1:1')
     expect(exitCode).toBe(4)
     expect(notes).toBe(
-      "error: cannot reach a broker: 127.0.0.1:1: connection refused: nothing listens there (start one with 'millrace start', or name another with --bootstrap HOST:PORT)",
+      "error: cannot reach a broker: 127.0.0.1:1: connection refused: is the broker running? (start a broker with 'millrace start', or pass its address with --bootstrap HOST:PORT)",
     )
   })
 

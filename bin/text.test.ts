@@ -147,7 +147,7 @@ describe('times', () => {
   })
 
   it.each(['', 'begin', '-', '2026-13-01', '1e3', '@'])('--from %j is refused', (text) => {
-    expect(() => parseStart(text, 0)).toThrow('--from takes beginning, end, an offset')
+    expect(() => parseStart(text, 0)).toThrow(`invalid --from '${text}': expected beginning, end, an offset`)
   })
 })
 

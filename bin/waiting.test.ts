@@ -31,7 +31,7 @@ describe('what is waited for', () => {
     expect(io.notes).toEqual(['waiting: b'])
     obstacles.clear(who)
     environment.advance(1_000)
-    expect(io.notes).toEqual(['waiting: b', 'going on'])
+    expect(io.notes).toEqual(['waiting: b', 'resumed'])
   })
 
   it('is not told when it is over sooner, or when the command is', () => {
@@ -102,7 +102,7 @@ describe('a command that waits', () => {
       await advertising(1)
       const { first, afterMs, exitCode } = await firstNote(words, input)
       expect(first).toMatch(
-        /^waiting: .*:1: connection refused: nothing listens there \(broker 1 has clients told that it is there: see advertised.listeners\)$/,
+        /^waiting: .*:1: connection refused: is the broker running? \(broker 1 has clients told that it is there: see advertised.listeners\)$/,
       )
       expect(afterMs).toBeLessThanOrEqual(2_000)
       expect(exitCode).toBe(4)
@@ -151,8 +151,8 @@ describe('a command that waits', () => {
     io.interrupt()
     expect(await advanceUntilSettled(environment, running)).toBe(1)
     expect(io.notes.slice(1)).toEqual([
-      '0 records to t',
-      'error: ended before 2 records were acknowledged: they may be stored or not',
+      'produced 0 records to t',
+      'error: interrupted before 2 records were acknowledged: they may or may not have been stored',
     ])
     expect(environment.monotonicMs()).toBeLessThan(10_000)
   })

@@ -80,7 +80,7 @@ describe('config', () => {
   it('shows what is set on a topic, and the rest when it is asked for', async () => {
     await fake(CONFIGS)
     expect((await say('config', 'get', 'topic', 't')).lines).toEqual([
-      'CONFIG        VALUE  FROM',
+      'CONFIG        VALUE  SOURCE',
       'retention.ms  1000   topic',
     ])
     expect((await say('config', 'get', 'topic', 't', '--all')).lines).toHaveLength(4)
@@ -90,7 +90,7 @@ describe('config', () => {
         topic: 't',
         config: 'segment.bytes',
         value: '2000',
-        origin: 'default',
+        source: 'default',
         readOnly: false,
         sensitive: false,
       },
@@ -208,7 +208,7 @@ describe('records delete', () => {
     const deletions = () => brokers.flatMap((broker) => broker.requestsOf('DeleteRecords'))
     const planned = await say('records', 'delete', 't', '--before', '1h')
     expect(planned.lines[1]).toBe('        0     10         40  100       30')
-    expect(planned.notes).toEqual(['nothing was deleted: --execute does it, for good'])
+    expect(planned.notes).toEqual(['dry run: pass --execute to delete these records permanently'])
     expect(deletions()).toEqual([])
     await say('records', 'delete', 't', '--before', 'end', '--execute')
     expect(deletions().map(({ topics }) => topics[0]!.partitions)).toEqual([
@@ -316,7 +316,7 @@ describe('transaction', () => {
   it('tells who has written to a topic', async () => {
     await fake(TRANSACTIONS)
     expect((await say('transaction', 'producers', 't', '--open', '--partition', '1')).lines).toEqual([
-      'PARTITION  PRODUCER  EPOCH  SEQUENCE  OPEN FROM  LAST WRITE',
+      'PARTITION  PRODUCER  EPOCH  SEQUENCE  TXN START  LAST WRITE',
       '        1         9      4         5         42  1970-01-01T00:00:00.001Z',
     ])
     expect(await say('transaction', 'producers', 'nosuch')).toMatchObject({ exitCode: 3 })

@@ -13,7 +13,7 @@ const say = (words: string) => sayTo(brokers[0]!.port, words)
 interface Share {
   readonly broker: number
   readonly state: string
-  readonly leads: number
+  readonly leaders: number
   readonly replicas: number
 }
 
@@ -40,18 +40,18 @@ it('broker maintenance lets others lead until it ends, however often it is said'
       exitCode: 0,
       lines: ['{"broker":2,"state":"maintenance"}'],
     })
-  expect(await shareOf(2)).toMatchObject({ state: 'maintenance', leads: 0, replicas: before })
+  expect(await shareOf(2)).toMatchObject({ state: 'maintenance', leaders: 0, replicas: before })
   expect((await say('broker list')).out).toContain('maintenance')
   expect((await say('cluster health')).out).toContain('broker 2 is in maintenance')
-  expect(await say('broker maintenance 2 --off')).toMatchObject({ exitCode: 0 })
+  expect(await say('broker maintenance 2 --disable')).toMatchObject({ exitCode: 0 })
   expect((await shareOf(2)).state).toBe('active')
-  await expect.poll(async () => (await shareOf(2)).leads, { timeout: 20_000 }).toBeGreaterThan(0)
+  await expect.poll(async () => (await shareOf(2)).leaders, { timeout: 20_000 }).toBeGreaterThan(0)
 })
 
 it('a duty is ended through a broker that has not heard of it yet', async () => {
   follower.pause()
   await say('broker maintenance 2')
-  const ended = sayTo(brokers[2]!.port, 'broker maintenance 2 --off')
+  const ended = sayTo(brokers[2]!.port, 'broker maintenance 2 --disable')
   try {
     await expect.poll(async () => (await shareOf(2)).state, { timeout: 20_000 }).toBe('active')
   } finally {
@@ -69,14 +69,18 @@ it('broker add gives a new broker its share, and nothing the second time', async
   const all = await shares()
   const counts = all.map(({ replicas }) => replicas)
   expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(2)
-  expect((await shareOf(4)).leads).toBeGreaterThan(0)
-  expect((await say('broker add 4 --wait 20s')).notes).toContain('broker 4 has its share, or is getting it')
+  expect((await shareOf(4)).leaders).toBeGreaterThan(0)
+  expect((await say('broker add 4 --wait 20s')).notes).toContain(
+    'nothing to move: broker 4 already has, or is receiving, its share of replicas',
+  )
 })
 
 it('broker drain has the cluster empty a broker, and can be taken back', async () => {
-  expect((await say('broker drain 3 --dry-run')).notes[0]).toMatch(/^broker 3 has \d+ replicas, of .*B, to/)
+  expect((await say('broker drain 3 --dry-run')).notes[0]).toMatch(
+    /^dry run: \d+ replicas \(.*B\) would move from broker 3 to/,
+  )
   expect(await say('broker drain 3 --wait 30s')).toMatchObject({ exitCode: 0 })
-  expect(await shareOf(3)).toMatchObject({ state: 'draining', leads: 0, replicas: 0 })
+  expect(await shareOf(3)).toMatchObject({ state: 'draining', leaders: 0, replicas: 0 })
   await say('topic create later --partitions 6 --replication-factor 2')
   expect((await shareOf(3)).replicas).toBe(0)
   expect(await say('broker drain 3 --cancel')).toMatchObject({ exitCode: 0 })
@@ -85,12 +89,12 @@ it('broker drain has the cluster empty a broker, and can be taken back', async (
 
 it('cluster rebalance shows what it would do, does it when told to, and has nothing to do then', async () => {
   const shown = await say('cluster rebalance')
-  expect(shown.notes.at(-1)).toBe('nothing was moved: --yes does it')
+  expect(shown.notes.at(-1)).toBe('dry run: pass --yes to apply this plan')
   expect((await shareOf(3)).replicas).toBe(0)
   expect(await say('cluster rebalance --yes --throttle 50MB --wait 30s')).toMatchObject({ exitCode: 0 })
   const counts = (await shares()).map(({ replicas }) => replicas)
   expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(2)
-  expect((await say('cluster rebalance')).notes).toEqual(['all brokers have as much as others'])
+  expect((await say('cluster rebalance')).notes).toEqual(['the cluster is already balanced'])
   expect((await say('config get broker 1')).out).not.toMatch(/throttled.rate +5/)
 })
 
@@ -98,13 +102,13 @@ it('broker decommission says when to stop the broker, which the cluster forgets 
   const told = await say('broker decommission 4 --wait 30s')
   expect([told.exitCode, told.notes.at(-1)]).toEqual([
     0,
-    'broker 4 has nothing left: stop it then; some ten seconds later the cluster forgets it by itself',
+    'broker 4 has no replicas left: once it is drained and you stop it, the cluster unregisters it in about 10 seconds',
   ])
   await brokers.pop()!.stop()
   await expect.poll(async () => (await shares()).length, { timeout: 20_000 }).toBe(3)
   expect(await say('broker decommission 4')).toMatchObject({
     exitCode: 0,
-    notes: ['the cluster has no broker 4, or none any more'],
+    notes: ['broker 4 is not in the cluster; it may have been removed already'],
   })
 })
 
@@ -113,10 +117,10 @@ it('broker drain says what no other broker can take', async () => {
   const told = await say('broker drain 3 --wait 30s')
   expect([told.exitCode, told.notes.at(-1)]).toEqual([
     1,
-    expect.stringMatching(/no broker can take .*wide \[0\]/),
+    expect.stringMatching(/no other broker can take .*wide \[0\]/),
   ])
   expect((await say('broker drain 3 --wait 1s')).notes.at(-1)).toContain(
-    'perhaps no other broker can take it',
+    'there may be no broker that can take these replicas',
   )
   await say('broker drain 3 --cancel')
   expect(await say('broker drain 9')).toMatchObject({ exitCode: 3 })
@@ -130,22 +134,22 @@ it('broker decommission has the cluster forget a broker that is lost, too', asyn
   const told = await say('broker decommission 3 --wait 30s')
   expect([told.exitCode, told.notes.at(-1)]).toEqual([
     0,
-    'broker 3 has nothing left: the cluster forgets it by itself',
+    'broker 3 has no replicas left: the cluster unregisters it automatically',
   ])
   await expect.poll(async () => (await shares()).length, { timeout: 20_000 }).toBe(2)
 })
 
 it('a duty of a broker that is not there can’t be ended', async () => {
-  for (const words of ['maintenance 9 --off', 'drain 9 --cancel', 'decommission 9 --cancel'])
+  for (const words of ['maintenance 9 --disable', 'drain 9 --cancel', 'decommission 9 --cancel'])
     expect(await say(`broker ${words}`)).toMatchObject({
       exitCode: 3,
-      notes: [expect.stringContaining('there is no broker 9: the cluster has')],
+      notes: [expect.stringContaining('broker 9 does not exist (broker IDs in this cluster:')],
     })
 })
 
 it('maintenance neither takes the place of a drain, nor ends it', async () => {
   await say('broker drain 1')
-  for (const words of ['broker maintenance 1', 'broker maintenance 1 --off'])
+  for (const words of ['broker maintenance 1', 'broker maintenance 1 --disable'])
     expect((await say(words)).notes.join()).toContain('broker 1 is draining')
   await say('broker drain 1 --cancel')
 })

@@ -24,7 +24,7 @@ it('partition transfer lets another broker lead, which then is the preferred one
     expect(partition!.replicas[0]).toBe(to)
   }
   const elected = await say('partition elect t:0')
-  expect([elected.exitCode, elected.notes]).toEqual([0, ['all are led as they should be']])
+  expect([elected.exitCode, elected.notes]).toEqual([0, ['no leader elections were needed']])
 })
 
 it('partition commands say what there is when something is named that is not there', async () => {
@@ -37,9 +37,9 @@ it('partition commands say what there is when something is named that is not the
 })
 
 it('broker list and broker describe show the part of each broker', async () => {
-  const listed = jsonOf(await say('broker list --json')) as { leads: number }[]
+  const listed = jsonOf(await say('broker list --json')) as { leaders: number }[]
   expect(listed).toMatchObject([1, 2, 3].map((broker) => ({ broker, replicas: 3, fenced: false })))
-  expect(listed.reduce((sum, { leads }) => sum + leads, 0)).toBe(3)
+  expect(listed.reduce((sum, { leaders }) => sum + leaders, 0)).toBe(3)
   expect((await say('broker describe 2')).out).toMatch(
     /^broker 2\n {2}address .*\n(?:.*\n)* {2}data .* free\n$/,
   )
@@ -50,8 +50,8 @@ it('topic create says what two replicas do not do', async () => {
   const notes = async (factor: number) =>
     (await say(`topic create of${factor} --replication-factor ${factor}`)).notes
   expect(await notes(2)).toEqual([
-    'created topic of2: 1 partition, 2 replicas of each',
-    '2 replicas keep records twice, but both must be there to write: with 3 one may be away',
+    'created topic of2: 1 partition, replication factor 2',
+    'note: writes need a majority of replicas, so with 2 replicas both must be up; use 3 to tolerate a broker failure',
   ])
   expect(await notes(3)).toHaveLength(1)
 })

@@ -19,7 +19,7 @@ describe('topic', () => {
   it('creates, lists, describes and deletes', async () => {
     expect(await say('topic create life --partitions 3 --config retention.ms=60000')).toMatchObject({
       exitCode: 0,
-      notes: ['created topic life: 3 partitions, 1 replica of each'],
+      notes: ['created topic life: 3 partitions, replication factor 1'],
     })
     expect((await say('topic list')).lines).toContain('life            3         1')
     const described = await say('topic describe life')
@@ -61,8 +61,8 @@ describe('topic', () => {
 describe('topics, several at once', () => {
   it('are created alike, and left alone where they are there already', async () => {
     expect((await say('topic create many-a many-b -p 2 -c retention.ms=1000 --dry-run')).notes).toEqual([
-      'would create topic many-a: 2 partitions, 1 replica of each',
-      'would create topic many-b: 2 partitions, 1 replica of each',
+      'would create topic many-a: 2 partitions, replication factor 1',
+      'would create topic many-b: 2 partitions, replication factor 1',
     ])
     expect(await say('topic create many-a -p 2')).toMatchObject({ exitCode: 0 })
     expect(jsonOf(await say('topic create many-a many-b -p 3 --if-not-exists --json'))).toEqual([
@@ -77,8 +77,8 @@ describe('topics, several at once', () => {
       ],
     })
     expect((await say('topic add-partitions many-a many-b -n 1')).notes).toEqual([
-      expect.stringContaining('grew topic many-a from 2 to 3 partitions'),
-      expect.stringContaining('grew topic many-b from 3 to 4 partitions'),
+      expect.stringContaining('increased topic many-a from 2 to 3 partitions'),
+      expect.stringContaining('increased topic many-b from 3 to 4 partitions'),
     ])
     expect(await say('topic add-partitions many-a --to 9 -n 1')).toMatchObject({ exitCode: 2 })
   })
@@ -100,7 +100,7 @@ describe('topics, several at once', () => {
     expect(await say('topic delete by-name-.* -r')).toMatchObject({
       exitCode: 0,
       lines: ['by-name-1', 'by-name-2'],
-      notes: ['nothing was deleted: --execute deletes 2 topics, for good'],
+      notes: ['dry run: pass --execute to delete 2 topics permanently'],
     })
     expect((await say('topic delete by-name-.* -r --execute')).notes).toEqual([
       'deleted topic by-name-1',
@@ -122,14 +122,14 @@ describe('topics, several at once', () => {
     ])
     expect(await say('config unset topic bare retention.mss')).toMatchObject({
       exitCode: 3,
-      notes: [expect.stringContaining('there is no configuration entry retention.mss of a topic')],
+      notes: [expect.stringContaining('unknown topic config retention.mss')],
     })
   })
 
   it('gain and lose elements of a list', async () => {
     await say('topic create listed')
     expect((await say('topic alter listed --append cleanup.policy=compact')).notes).toEqual([
-      'changed topic listed: compact put to cleanup.policy',
+      'changed topic listed: compact appended to cleanup.policy',
     ])
     expect((await say('config get topic listed')).lines[1]).toMatch(/^cleanup.policy +delete,compact +topic$/)
     await say('topic alter-config listed --subtract cleanup.policy=delete')
@@ -172,7 +172,10 @@ describe('produce and consume', () => {
     for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'])
       expect(await say(`produce codecs --partition 0 --compression ${codec}`, ['x\ny\n'])).toMatchObject({
         exitCode: 0,
-        notes: ['2 records to codecs', expect.stringMatching(/^ {2}partition 0: 2 \(offsets \d to \d\)$/)],
+        notes: [
+          'produced 2 records to codecs',
+          expect.stringMatching(/^ {2}partition 0: 2 \(offsets \d to \d\)$/),
+        ],
       })
     expect((await say('consume codecs --exit-at-end')).lines).toHaveLength(10)
   })
@@ -184,7 +187,7 @@ describe('produce and consume', () => {
     expect((await say('consume filed --exit-at-end')).lines.sort()).toEqual(['one', 'two'])
     expect(await say('produce filed --file /nonexistent')).toMatchObject({
       exitCode: 1,
-      notes: ['0 records to filed', 'error: there is no file /nonexistent'],
+      notes: ['produced 0 records to filed', 'error: file not found: /nonexistent'],
     })
   })
 
@@ -192,7 +195,11 @@ describe('produce and consume', () => {
     await say('topic create keyed')
     expect(await say('produce keyed --key-separator =', ['a=1\nb\nc=3\n'])).toMatchObject({
       exitCode: 1,
-      notes: ['1 record to keyed', expect.any(String), "error: line 2 has no '=' to end its key"],
+      notes: [
+        'produced 1 record to keyed',
+        expect.any(String),
+        "error: input line 2 does not contain the key separator '='",
+      ],
     })
   })
 
@@ -211,11 +218,11 @@ describe('produce and consume', () => {
     for (const end of ['--exit-at-end', '--until end', '--until 200'])
       expect(await say(`consume range --from 99 ${end}`)).toMatchObject({
         exitCode: 1,
-        notes: ['error: there is no offset 99 yet: range [0], the longest, ends at 5'],
+        notes: ['error: offset 99 is out of range: range [0], the longest partition, ends at offset 5'],
       })
     expect(await say('consume range --partition 0 --from 99-200')).toMatchObject({
       exitCode: 1,
-      notes: ['error: there is no offset 99 yet: range [0] ends at 5'],
+      notes: ['error: offset 99 is out of range: range [0] ends at offset 5'],
     })
     expect(await say('consume range --partition 0 --from 5 --exit-at-end')).toMatchObject({
       exitCode: 0,
@@ -224,7 +231,7 @@ describe('produce and consume', () => {
     expect(await say('consume range --from 3 --exit-at-end')).toMatchObject({
       exitCode: 0,
       lines: ['3', '4'],
-      notes: ['nothing of 1 partition that ends before offset 3'],
+      notes: ['skipping 1 partition that ends before offset 3'],
     })
     expect(await say('consume nosuch')).toMatchObject({ exitCode: 3 })
     expect(await say('consume range --partition 9')).toMatchObject({ exitCode: 2 })
@@ -253,7 +260,10 @@ describe('produce and consume, further', () => {
     )
     expect(await say('produce roundtrip --from-json', ['{"value":1}\n'])).toMatchObject({
       exitCode: 1,
-      notes: ['0 records to roundtrip', expect.stringContaining("line 1 has a 'value' that is neither text")],
+      notes: [
+        'produced 0 records to roundtrip',
+        expect.stringContaining("line 1 has a 'value' that is neither text"),
+      ],
     })
     expect(await say('produce roundtrip --from-json --key k')).toMatchObject({ exitCode: 2 })
   })
@@ -298,7 +308,7 @@ describe('what is written', () => {
     const produced = await say('produce formed --format %p:%h:%k=%v -k none -H all=1', [
       '1:a=b:k=v\n0:::==x\n',
     ])
-    expect(produced.notes[1]).toBe('2 records to formed')
+    expect(produced.notes[1]).toBe('produced 2 records to formed')
     expect((await say('consume formed -e -f %p|%k|%v|%h\\n')).lines.sort()).toEqual([
       '0|:|=x|all=1',
       '1|k|v|all=1,a=b',
@@ -309,8 +319,8 @@ describe('what is written', () => {
   it('is a file as it is, when that is asked for', async () => {
     const file = join(testDirectory(), 'lines.txt')
     writeFileSync(file, 'one\ntwo\n')
-    await say(`produce whole -p 0 --whole --file ${file} --file ${file}`)
-    await say('produce whole -p 0 --whole', ['a\n', 'b'])
+    await say(`produce whole -p 0 --single-record --file ${file} --file ${file}`)
+    await say('produce whole -p 0 --single-record', ['a\n', 'b'])
     expect(jsonOf(await say('consume whole -p 0 -e --json'))).toMatchObject([
       { value: 'one\ntwo\n' },
       { value: 'one\ntwo\n' },
@@ -325,7 +335,7 @@ describe('group reset-offsets and delete', () => {
     await say('consume reset --group r --exit-at-end')
     const planned = await say('group reset-offsets r --to beginning')
     expect(planned.lines[1]).toBe('reset          0          5    0    5    5')
-    expect(planned.notes).toEqual(['nothing was changed: --execute does it'])
+    expect(planned.notes).toEqual(['dry run: pass --execute to reset the offsets'])
     expect(
       jsonOf(await say('group reset-offsets r --shift-by -2 --topic reset --partition 0 --execute --json')),
     ).toEqual([
@@ -339,7 +349,7 @@ describe('group reset-offsets and delete', () => {
     expect(await say('group reset-offsets nosuch --to end')).toMatchObject({ exitCode: 3 })
     expect(await say('group delete-offsets r --topic reset --partition 0')).toMatchObject({
       exitCode: 0,
-      notes: ['deleted the offset 5 of group r in reset [0]'],
+      notes: ['deleted committed offset 5 of group r for reset [0]'],
     })
     expect(await say('group delete-offsets r --topic reset --partition 0')).toMatchObject({ exitCode: 3 })
     expect(await say('group delete r nosuch')).toMatchObject({ exitCode: 3 })
@@ -427,16 +437,16 @@ describe('cluster describe and bench', () => {
     expect(described.lines.at(-1)).toMatch(/^ {5}1 {2}127\.0\.0\.1 {2}\d+ {2}- {5}controller$/)
     const [produced, consumed] = jsonOf(await say('bench --records 500 --record-bytes 100 --json'))
     expect(produced).toMatchObject({
-      what: 'produce',
+      phase: 'produce',
       records: 500,
       bytes: 50_000,
       latencyMs: { p50: expect.any(Number) },
     })
-    expect(consumed).toMatchObject({ what: 'consume', records: 500, bytes: 50_000 })
+    expect(consumed).toMatchObject({ phase: 'consume', records: 500, bytes: 50_000 })
     expect((await say('topic list')).out).not.toContain('millrace-bench')
     await say('topic create benched')
     expect((await say('bench --records 10 --topic benched')).notes).toEqual([
-      'the records are in topic benched',
+      'the benchmark records are in topic benched',
     ])
   })
 })
@@ -448,7 +458,7 @@ describe('groups', () => {
     expect(first).toMatchObject({
       exitCode: 0,
       lines: ['0', '1'],
-      notes: ['group g: reading shared [0], shared [1]'],
+      notes: ['group g: assigned shared [0], shared [1]'],
     })
     expect(jsonOf(await say('group describe g --json'))).toMatchObject([
       {

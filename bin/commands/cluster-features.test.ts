@@ -13,22 +13,22 @@ const say = (words: string) => sayTo(broker.port, words)
 it('the levels that are in force are shown, and those of a new cluster are finalised', async () => {
   expect((await say('cluster features')).lines).toEqual([
     'FEATURE              LEVEL  STATE',
-    'millrace.version         1  finalised',
-    'transaction.version      2  finalised',
+    'millrace.version         1  finalized',
+    'transaction.version      2  finalized',
   ])
   expect((await say('cluster features --upgrade')).exitCode).toBe(0)
   expect((await say('cluster describe')).lines).toContain('millrace.version 1, transaction.version 2')
-  expect(jsonOf(await say('cluster health --json'))).toMatchObject([{ healthy: true, openFeatures: [] }])
+  expect(jsonOf(await say('cluster health --json'))).toMatchObject([{ healthy: true, pendingFeatures: [] }])
 })
 
 it('the finalisation of new levels is held back, and let go on', async () => {
   const isAutomatic = async () => (await say('config get broker 1 features.auto.activation')).lines.join()
   expect((await say('cluster features --hold')).notes).toEqual([
-    'new levels wait until they are finalised by --upgrade',
+    'automatic finalization is off: finalize new feature levels with --upgrade',
   ])
   expect(await isAutomatic()).toMatch(/false/)
   expect((await say('cluster features --hold --json')).notes).toEqual([])
-  expect((await say('cluster features --upgrade')).notes.join()).toContain('--no-hold ends that')
+  expect((await say('cluster features --upgrade')).notes.join()).toContain('turn it back on with --no-hold')
   await say('cluster features --no-hold')
   expect((await say('cluster features')).notes).toEqual([])
   expect(await isAutomatic()).toMatch(/true/)
@@ -40,9 +40,11 @@ it('a level that is not finalised says what is left to do', () => {
     { broker: 1, max: 2 },
     { broker: 2, max: 1 },
   ]
-  expect(levelState({ ...feature, brokers })).toBe('broker 2 runs an older release, without level 2')
+  expect(levelState({ ...feature, brokers })).toBe(
+    'broker 2 runs an older release that does not support level 2',
+  )
   expect(levelState({ ...feature, brokers: [...brokers, { broker: 3, max: 1 }] })).toMatch(
     /^brokers 2 and 3 run /,
   )
-  expect(levelState({ ...feature, reach: 2, brokers: brokers.slice(0, 1) })).toMatch(/may still go back/)
+  expect(levelState({ ...feature, reach: 2, brokers: brokers.slice(0, 1) })).toMatch(/you can roll back/)
 })

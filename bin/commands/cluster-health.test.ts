@@ -29,11 +29,11 @@ it('a broker whose disk is full is not healthy, until there is room again', asyn
   expect(exitCode).toBe(1)
   expect(lines[0]).toMatch(/^unhealthy: brokers 1/)
   expect(lines[1]).toMatch(
-    /^broker 1 has no room left in .*: it refuses writes until some is free\. Give it more, delete topics/,
+    /^broker 1 is out of disk space in .* and rejects writes: add space, delete topics/,
   )
   expect(JSON.parse((await health('--json')).lines[0]!)).toMatchObject({
     healthy: false,
-    disks: [{ brokerId: 1, fault: 'full' }],
+    disks: [{ brokerId: 1, state: 'full' }],
   })
   fileSystem.capacityBytes = Number.POSITIVE_INFINITY
   expect((await health('--wait 30s')).exitCode).toBe(0)
@@ -46,7 +46,7 @@ it('a broker whose disk has failed is not healthy', async () => {
   await produce(client, 't', batchOf(['x']))
   const { exitCode, lines } = await health()
   expect(exitCode).toBe(1)
-  expect(lines.join()).toMatch(/broker 1 cannot use .*: look at its disk and at its log/)
+  expect(lines.join()).toMatch(/broker 1 cannot use .*: check the disk and the broker log/)
 })
 
 it('a broker with a damaged log is not healthy, and the partition is named', async () => {
@@ -63,7 +63,7 @@ it('a broker with a damaged log is not healthy, and the partition is named', asy
     1,
     [
       expect.stringMatching(/^unhealthy: brokers 1/),
-      expect.stringMatching(/^damaged or on a lost disk.*: t \[0\]$/),
+      expect.stringMatching(/^partitions with an offline replica.*: t \[0\]$/),
     ],
   ])
   expect(JSON.parse((await health('--json')).lines[0]!)).toMatchObject({
@@ -76,5 +76,5 @@ it('fewer brokers than there should be are not healthy', async () => {
   await startOn(new MemoryFileSystem())
   expect(await health('--brokers 1')).toMatchObject({ exitCode: 0 })
   const { exitCode, lines } = await health('--brokers 3')
-  expect([exitCode, lines[1]]).toEqual([1, 'brokers that are there: 1, and there should be 3'])
+  expect([exitCode, lines[1]]).toEqual([1, 'expected at least 3 live brokers, found 1'])
 })

@@ -33,7 +33,7 @@ describe('millrace counter', () => {
   it('counts the same command once under a key', async () => {
     const order = 'add web orders --idempotency-key order-17'
     for (let time = 0; time < 2; time++) expect((await say(order)).lines).toEqual(['orders 1'])
-    expect((await say(`${order} --by 2`)).notes.join()).toContain('choose a new key for each new request')
+    expect((await say(`${order} --by 2`)).notes.join()).toContain('use a new key for each request')
   })
 
   it('lists as many as it is told to', async () => {
@@ -135,7 +135,7 @@ describe('millrace counter', () => {
   })
 
   it.each([
-    ['merge web home --from 127.0.0.1:1 --origin there', 4, 'no broker serves HTTP at 127.0.0.1:1'],
+    ['merge web home --from 127.0.0.1:1 --origin there', 4, 'cannot reach the broker's HTTP API at 127.0.0.1:1'],
     ['recount web nowhere', 3, 'there is no counter nowhere'],
     ['configure web --ttl soon', 2, 'ttl must be a length'],
     ['configure web --windows maybe', 2, 'Allowed choices are on, off'],
@@ -147,7 +147,7 @@ describe('millrace counter', () => {
     ['get web nowhere', 3, 'there is no counter nowhere in web'],
     ['get web ..', 2, 'the name of a counter must have'],
     ['add a/b home', 2, 'a namespace must have'],
-    ['add web home --by many', 2, 'it must be a whole number of at most 64 bits'],
+    ['add web home --by many', 2, 'expected a signed 64-bit integer'],
     ['watch web nowhere', 3, 'there is no counter nowhere'],
   ])('refuses %s with what to do', async (words, exitCode, message) => {
     const said = await say(words)

@@ -46,11 +46,11 @@ describe('millrace limit', () => {
       '  match team=*',
       '  shares low=0.5',
       '  allowed 0, of which 0 with less than a fifth left',
-      '  refused 0',
+      '  rejected 0',
       '  known keys 0',
     ])
     expect((await own('set login --limit 5 --window 1h')).notes[0]).toContain('changed the limit login')
-    expect(jsonOf(await own('describe login --json'))).toMatchObject([{ limit: 5, counts: { refused: 1 } }])
+    expect(jsonOf(await own('describe login --json'))).toMatchObject([{ limit: 5, counts: { rejected: 1 } }])
     expect((await own('delete login jobs')).notes).toEqual([
       'deleted the limit login',
       'deleted the limit jobs',
@@ -63,9 +63,9 @@ describe('millrace limit', () => {
     await say('set all --limit 10 --window 1h')
     const allowed = await say('check all per-user=ann --cost 2')
     expect([allowed.exitCode, allowed.lines]).toEqual([0, ['allowed: 0 of 2 left in per-user']])
-    const refused = await say('check --descriptor user=ann')
-    expect(refused.exitCode).toBe(1)
-    expect(refused.out).toMatch(/^refused by per-user: 0 of 2 left in per-user; it may pass in [\dm]+s\n$/)
+    const rejected = await say('check --descriptor user=ann')
+    expect(rejected.exitCode).toBe(1)
+    expect(rejected.out).toMatch(/^rejected by per-user: 0 of 2 left in per-user; it may pass in [\dm]+s\n$/)
     expect((await say('check per-user=ann --cost 3')).out).toContain('it may never pass')
     expect((await say('check --descriptor path=/')).lines).toEqual(['allowed: no limit counts it'])
     const reset = await say('check per-user=ann --action reset')
@@ -75,7 +75,7 @@ describe('millrace limit', () => {
     expect(jsonOf(await say('check per-user=ann --json'))).toMatchObject([{ allowed: false, status: 429 }])
   })
 
-  it('shows who uses most of a limit, and who is refused most', async () => {
+  it('shows who uses most of a limit, and who is rejected most', async () => {
     const own = (words: string) => say(`${words} --domain top`)
     await own('set login --limit 3 --window 1h')
     expect((await own('top login')).notes).toEqual([
@@ -85,7 +85,9 @@ describe('millrace limit', () => {
     const top = await own('top login')
     expect(top.lines).toEqual(['KEY  USED  REFUSED', 'bob     3        2', 'ann     1        0'])
     expect(top.notes).toEqual([expect.stringMatching(/^in the last [12]m/)])
-    expect(jsonOf(await own('top login --by refused --json'))).toEqual([{ key: 'bob', used: 3, refused: 2 }])
+    expect(jsonOf(await own('top login --by rejected --json'))).toEqual([
+      { key: 'bob', used: 3, rejected: 2 },
+    ])
     expect((await own('top login --top 1')).lines).toHaveLength(2)
   })
 
@@ -100,14 +102,14 @@ describe('millrace limit', () => {
   it.each([
     ['set a', 2, 'limit is missing'],
     ['set a --limit 3', 2, 'window is missing: a length such as 1m'],
-    ['set a --limit many --window 1m', 2, 'it must be a whole number'],
+    ['set a --limit many --window 1m', 2, 'expected an integer'],
     ['set a --limit 3 --window 1m --algorithm magic', 2, 'Allowed choices are token_bucket'],
     ['set a --limit 3 --window 1m --share low=2', 2, 'it must be a number from 0 to 1'],
     ['set __proto__ --limit 3 --window 1m', 2, 'the name of a limit must have'],
     ['set a --limit 3 --window 1m --domain ..', 2, 'domain must have'],
     ['describe ..', 2, 'the name of a limit must have'],
     ['top knwon', 3, 'did you mean known?'],
-    ['top known --by name', 2, 'Allowed choices are used, refused'],
+    ['top known --by name', 2, 'Allowed choices are used, rejected'],
     ['delete knwon', 3, 'there is no limit knwon; did you mean known?'],
     ['check', 2, 'say which limits to ask'],
     ['check known --descriptor a=b', 2, 'say which limits to ask'],
@@ -124,12 +126,12 @@ describe('millrace limit', () => {
   it('says so where nobody serves HTTP, or what does is no broker', async () => {
     const noHttp = await sayTo(broker.port, `limit list --http 127.0.0.1:${broker.port}`)
     expect(noHttp.exitCode).toBe(4)
-    expect(noHttp.notes).toEqual([expect.stringContaining('no broker serves HTTP at 127.0.0.1:')])
+    expect(noHttp.notes).toEqual([expect.stringContaining('cannot reach the broker's HTTP API at 127.0.0.1:')])
     const server = createServer((_, response) => response.end('hello')).listen(0, '127.0.0.1')
     await once(server, 'listening')
     const { port } = server.address() as AddressInfo
     const stranger = await sayTo(broker.port, `limit list --http 127.0.0.1:${port}`)
-    expect(stranger.notes).toEqual([`error: what serves HTTP at 127.0.0.1:${port} is no broker of Millrace`])
+    expect(stranger.notes).toEqual([`error: the HTTP server at 127.0.0.1:${port} did not return JSON: check that it is a Millrace broker`])
     server.close()
   })
 })
@@ -161,7 +163,7 @@ describe('limit watch', () => {
     await until(() => io.outText !== '', { environment })
     io.interrupt()
     expect(await inTime(watching)).toBe(0)
-    expect(io.outText).toMatch(/^2023-11-14T\S+ {2}login {2}allowed 1, near 1, refused 1\n$/)
+    expect(io.outText).toMatch(/^2023-11-14T\S+ {2}login {2}allowed 1, near 1, rejected 1\n$/)
     const cut = run(['limit', 'watch', '--http', http], io)
     await until(() => io.notes.length > 1, { environment })
     await inTime(other.stop())
@@ -182,7 +184,7 @@ it('a limit with events writes to its topic whom it refuses, or nearly', async (
   const said = await ask('consume noticed --count 1 --from beginning')
   expect(said.lines).toEqual([
     expect.stringMatching(
-      /\{"domain":"default","limit":"login","key":"ann","near":1,"refused":[01],"shadow":0\}$/,
+      /\{"domain":"default","limit":"login","key":"ann","near":1,"rejected":[01],"shadow":0\}$/,
     ),
   ])
   await inTime(other.stop())
@@ -211,9 +213,9 @@ descriptors:
 
   it('changes nothing where a part cannot be told, unless it is told to', async () => {
     writeFileSync(file, `${TEXT.replace('edge', 'part')}  - { key: a, rate_limit: { unit: blink } }\n`)
-    const refused = await say(`import ${file}`)
-    expect(refused.exitCode).toBe(1)
-    expect(refused.notes[0]).toContain('left out: a: its unit must be one of')
+    const rejected = await say(`import ${file}`)
+    expect(rejected.exitCode).toBe(1)
+    expect(rejected.notes[0]).toContain('left out: a: its unit must be one of')
     expect((await say('list --domain part')).notes).toEqual(['no limits'])
     expect((await say(`import ${file} --partly`)).exitCode).toBe(0)
     expect(jsonOf(await say('list --domain part --json'))).toHaveLength(1)

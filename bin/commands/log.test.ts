@@ -57,7 +57,7 @@ const lastLog = async (fileSystem: MemoryFileSystem): Promise<string> => {
 describe('log check', () => {
   it.each(['closed', 'killed'] as const)('finds nothing in a directory that was %s', async (how) => {
     const { exitCode, out } = await check(await written(how))
-    expect(out).toMatch(/^1 partition, \d segments, 10 batches, 20 records, .*: whole\n$/)
+    expect(out).toMatch(/^1 partition, \d segments, 10 batches, 20 records, .*: no problems found\n$/)
     expect(exitCode).toBe(0)
   })
 
@@ -68,7 +68,7 @@ describe('log check', () => {
     const { exitCode, lines } = await check(fileSystem)
     expect(exitCode).toBe(1)
     expect(lines).toEqual([
-      `damaged: ${LOG} at ${second}: the CRC of the batch does not fit its bytes, behind offset 1 (acknowledged records are missing)`,
+      `damaged: ${LOG} at byte ${second}: the batch fails its CRC check, behind offset 1 (acknowledged records are missing)`,
       expect.stringMatching(/9 batches, 18 records, .*: 1 damaged$/),
     ])
   })
@@ -80,7 +80,9 @@ describe('log check', () => {
     fileSystem.poke(path, length, Buffer.alloc(30, 7))
     const { exitCode, lines } = await check(fileSystem)
     expect(exitCode).toBe(1)
-    expect(lines[0]).toBe(`torn: ${path} at ${length}: the file ends in a batch: a write that did not finish`)
+    expect(lines[0]).toBe(
+      `torn: ${path} at byte ${length}: the file ends in the middle of a batch: a write that did not finish`,
+    )
   })
 
   it('misses records that were promised', async () => {
@@ -99,7 +101,7 @@ describe('log check', () => {
     const { exitCode, out } = await check(fileSystem)
     expect(exitCode).toBe(1)
     expect(out).toContain(
-      `stale: ${LOG.replace('.log', '.index')} at 0: it names position 1, where no batch begins`,
+      `stale: ${LOG.replace('.log', '.index')} at byte 0: it names position 1, where no batch begins`,
     )
     expect(out).toContain('stale: /data/t-0/00000000000000000002.snapshot: no producer snapshot: truncated')
   })
@@ -109,8 +111,8 @@ describe('log check', () => {
     const [first, last] = [LOG, await lastLog(fileSystem)].map((path) => path.replace('.log', '.txnindex'))
     for (const path of [first!, last!]) fileSystem.poke(path, 0, Buffer.alloc(20))
     const { lines } = await check(fileSystem)
-    expect(lines).toContain(`damaged: ${first} at 0: an aborted transaction that makes no sense`)
-    expect(lines).toContain(`torn: ${last} at 0: an aborted transaction that makes no sense`)
+    expect(lines).toContain(`damaged: ${first} at byte 0: invalid entry in the index of aborted transactions`)
+    expect(lines).toContain(`torn: ${last} at byte 0: invalid entry in the index of aborted transactions`)
   })
 
   it('finds a journal that cannot be believed', async () => {
@@ -118,7 +120,7 @@ describe('log check', () => {
     fileSystem.poke('/data/raft.journal', 40, Buffer.from([0xff]))
     const { exitCode, out } = await check(fileSystem)
     expect(exitCode).toBe(1)
-    expect(out).toMatch(/^damaged: \/data\/raft.journal at \d+: /m)
+    expect(out).toMatch(/^damaged: \/data\/raft.journal at byte \d+: /m)
   })
 
   it('takes a partition or one file alone, and refuses what is neither', async () => {
@@ -132,7 +134,7 @@ describe('log check', () => {
   it('is refused while a broker has the directory', async () => {
     const { fileSystem, directory } = await openTestLog()
     for (const attempt of [check, repair])
-      await expect(attempt(fileSystem)).rejects.toThrow(/the data directory is used: .*in use by process/)
+      await expect(attempt(fileSystem)).rejects.toThrow(/the data directory is locked: .*in use by process/)
     await directory.close()
     expect(await check(fileSystem)).toMatchObject({ exitCode: 0 })
   })
@@ -140,7 +142,7 @@ describe('log check', () => {
   it('is told as JSON', async () => {
     const fileSystem = await written('closed')
     const { lines } = await say((io) => logCheck(io, true, fileSystem, '/data', {}))
-    expect(lines.map((line) => JSON.parse(line))).toMatchObject([{ batches: 10, records: 20, whole: true }])
+    expect(lines.map((line) => JSON.parse(line))).toMatchObject([{ batches: 10, records: 20, ok: true }])
   })
 })
 
@@ -151,10 +153,10 @@ describe('log repair', () => {
     const { length } = fileSystem.peek(path)
     fileSystem.poke(path, length, Buffer.from('half a batch'))
     const kept = `${path.slice(0, -'.log'.length)}.${length}.torn`
-    const cut = `cut ${path} at ${length}: 12 bytes of a write that did not finish go to ${kept}`
+    const cut = `truncate ${path} at byte ${length}, saving 12 bytes of an incomplete write to ${kept}`
     const planned = await repair(fileSystem)
-    expect(planned).toMatchObject({ exitCode: 1, notes: ['nothing was changed: --yes does it'] })
-    expect(planned.lines).toContain(`would: ${cut}`)
+    expect(planned).toMatchObject({ exitCode: 1, notes: ['dry run: pass --yes to apply these repairs'] })
+    expect(planned.lines).toContain(`would ${cut}`)
     expect(fileSystem.peek(path)).toHaveLength(length + 12)
     const done = await repair(fileSystem, true)
     expect(done.exitCode).toBe(0)
@@ -202,7 +204,7 @@ describe('log repair', () => {
     const before = fileSystem.peek(LOG)
     const { exitCode, notes } = await repair(fileSystem, true)
     expect(exitCode).toBe(1)
-    expect(notes).toEqual([expect.stringContaining('1 place is damaged and left as it is')])
+    expect(notes).toEqual([expect.stringContaining('cannot repair 1 damaged location without losing data')])
     expect(fileSystem.peek(LOG)).toEqual(before)
   })
 
@@ -288,8 +290,8 @@ describe('log dump', () => {
     fileSystem.poke(LOG, length, Buffer.alloc(80, 0xff))
     const { exitCode, lines, notes } = await dump(fileSystem, LOG)
     expect(exitCode).toBe(1)
-    expect(lines[1]).toMatch(/BROKEN$/)
-    expect(notes).toEqual([`${LOG} at ${length}: no record batch begins here`])
+    expect(lines[1]).toMatch(/INVALID$/)
+    expect(notes).toEqual([`${LOG} at byte ${length}: no record batch starts at this position`])
   })
 })
 
@@ -331,10 +333,10 @@ describe('log repair --accept-loss', () => {
     const fileSystem = await written('closed')
     await damage(fileSystem)
     const asked = await accept(fileSystem, false)
-    expect(asked.lines).toEqual(lost.map((records) => `would give up: ${records} of t [0]`))
+    expect(asked.lines).toEqual(lost.map((records) => `would discard: ${records} of t [0]`))
     expect(asked.exitCode).toBe(1)
     const done = await accept(fileSystem, true)
-    expect(done.lines.slice(0, lost.length)).toEqual(lost.map((records) => `given up: ${records} of t [0]`))
+    expect(done.lines.slice(0, lost.length)).toEqual(lost.map((records) => `discarded: ${records} of t [0]`))
     expect(done.exitCode).toBe(0)
     const directory = await openDirectory(fileSystem)
     const log = await openLed(directory)
@@ -352,7 +354,7 @@ describe('log repair --accept-loss', () => {
     )
     await directory.close()
     expect((await accept(fileSystem, false)).notes).toContainEqual(
-      expect.stringContaining('no record is missing'),
+      expect.stringContaining('no records are missing'),
     )
   })
 

@@ -29,13 +29,13 @@ async function loseReplica(): Promise<void> {
 
 it('a partition whose leader has lost most of its replicas is told as one without a leader', async () => {
   await loseReplica()
-  await untilHealthSays(/^without a leader: t \[0\]$/m)
-  await untilHealthSays(/^broker 3 is fenced: .*'millrace broker unregister 3'$/m)
+  await untilHealthSays(/^partitions without a leader: t \[0\]$/m)
+  await untilHealthSays(/^broker 3 is fenced \(no heartbeats\): .*'millrace broker unregister 3'$/m)
 })
 
 it('produce writes to a topic of which another partition has no leader', async () => {
   await loseReplica()
-  await untilHealthSays(/^without a leader: t \[0\]$/m)
+  await untilHealthSays(/^partitions without a leader: t \[0\]$/m)
   expect(await say('produce t --partition 1', ['a\n'])).toMatchObject({ exitCode: 0 })
   const leaders = async () =>
     (jsonOf(await say('partition describe t --json')) as { leader: number | null }[]).map(
@@ -54,9 +54,11 @@ it('a broker that is another one since its disk was lost is named beside the old
   }
   await cluster.done(lost.stop())
   await cluster.join(address)
-  await untilHealthSays(/^brokers 3 and 4 have the same address: only one of them can be there$/m)
   await untilHealthSays(
-    /^broker 3 is gone, and broker 4 is at its address: 'millrace partition move --from 3 --to 4', then/m,
+    /^brokers 3 and 4 advertise the same address, so clients can reach only one of them$/m,
+  )
+  await untilHealthSays(
+    /^broker 3 is down, and broker 4 now uses its address: run 'millrace partition move --from 3 --to 4', then/m,
   )
   expect(await say('partition move --from 3 --to 4 --wait 1m')).toMatchObject({ exitCode: 0 })
   expect(await say('broker unregister 3')).toMatchObject({ exitCode: 0 })
@@ -70,7 +72,7 @@ it('a partition whose only copy was on a disk that is lost has no leader, though
   await cluster.done(cluster.members.pop()!.broker.stop())
   await cluster.join({ 'node.id': '3' })
   await say('cluster health --brokers 3 --wait 10s')
-  await untilHealthSays(/^without a leader: t \[0\]$/m)
+  await untilHealthSays(/^partitions without a leader: t \[0\]$/m)
   const [partition] = jsonOf(await say('partition describe t --json'))
   expect(partition).toMatchObject({ leader: null, replicas: [3], inSync: [] })
 })

@@ -46,7 +46,7 @@ describe('a mistyped name', () => {
   it('of a topic whose logs are asked for, names the topic that comes near', async () => {
     expect(await say('cluster logdirs --topic ordrs')).toMatchObject({
       exitCode: 3,
-      notes: ['error: no broker has logs of topic ordrs: did you mean orders?'],
+      notes: ['error: no log directory contains topic ordrs: did you mean orders?'],
     })
   })
 
@@ -55,13 +55,13 @@ describe('a mistyped name', () => {
     async (words) => {
       const { exitCode, notes } = await say(words)
       expect(exitCode).toBe(3)
-      expect(notes.join()).toMatch(/there is no such group: did you mean readers\? \(GROUP_ID_NOT_FOUND\)$/)
+      expect(notes.join()).toMatch(/the group does not exist: did you mean readers\? \(GROUP_ID_NOT_FOUND\)$/)
     },
   )
 
   it('that comes near none is told how to go on', async () => {
     expect((await say('consume something-else')).notes).toEqual([
-      'error: cannot find topic something-else: there is no such topic or partition: check the name, or create the topic (UNKNOWN_TOPIC_OR_PARTITION)',
+      'error: cannot find topic something-else: the topic or partition does not exist: check the name, or create the topic (UNKNOWN_TOPIC_OR_PARTITION)',
     ])
   })
 
@@ -69,12 +69,12 @@ describe('a mistyped name', () => {
     expect(await say('produce paymenst', { input: ['x\n'] })).toMatchObject({
       exitCode: 0,
       notes: [
-        'topic paymenst was not there, and was created: 1 partition (did you mean payments?)',
-        '1 record to paymenst',
+        'auto-created topic paymenst with 1 partition (did you mean payments?)',
+        'produced 1 record to paymenst',
         expect.stringContaining('partition 0'),
       ],
     })
-    expect((await say('produce paymenst', { input: ['x\n'] })).notes[0]).toBe('1 record to paymenst')
+    expect((await say('produce paymenst', { input: ['x\n'] })).notes[0]).toBe('produced 1 record to paymenst')
     expect((await say('produce brand-new --json', { input: ['x\n'] })).notes).toEqual([
       '{"topic":"brand-new","partitions":1,"created":true}',
     ])
@@ -84,8 +84,8 @@ describe('a mistyped name', () => {
     const { exitCode, notes } = await say('produce paymenst', { input: ['x\n'], broker: strict })
     expect(exitCode).toBe(3)
     expect(notes.slice(-2)).toEqual([
-      '0 records to paymenst',
-      'error: there is no topic paymenst, and the broker does not create topics on demand: did you mean payments?',
+      'produced 0 records to paymenst',
+      'error: topic paymenst does not exist, and automatic topic creation is disabled: did you mean payments?',
     ])
   })
 })
@@ -96,7 +96,7 @@ describe('what is not there', () => {
     async (words) => {
       expect(await say(words)).toMatchObject({
         exitCode: 3,
-        notes: ['error: there is no broker 7: the cluster has 1'],
+        notes: ['error: broker 7 does not exist (broker IDs in this cluster: 1)'],
       })
     },
   )
@@ -120,7 +120,7 @@ describe('what is not there', () => {
   it('a state of groups is told with those that there are', async () => {
     const { exitCode, notes } = await say('group list --state Stabel')
     expect([exitCode, notes.length]).toEqual([2, 1])
-    expect(notes[0]).toMatch(/^error: no group has a state 'Stabel': .*Stable/)
+    expect(notes[0]).toMatch(/^error: unknown group state 'Stabel': .*Stable/)
     expect((await say('group list --state stable')).exitCode).toBe(0)
   })
 })
@@ -128,7 +128,7 @@ describe('what is not there', () => {
 describe('options that do not go together', () => {
   it('are told by the names that they have on the command line', async () => {
     expect((await say('produce orders --idempotent --acks 1', { input: ['x\n'] })).notes).toEqual([
-      'error: an idempotent producer needs acks=all: only then does a broker say what it has',
+      'error: an idempotent producer requires acks=all',
     ])
   })
 })
@@ -136,7 +136,9 @@ describe('options that do not go together', () => {
 it('a record on the command line is told to come by the input', async () => {
   expect(await say('produce orders hello there')).toMatchObject({
     exitCode: 2,
-    notes: ["error: records are read from the input: echo 'hello there' | millrace produce orders"],
+    notes: [
+      "error: produce reads records from stdin, not from arguments: echo 'hello there' | millrace produce orders",
+    ],
   })
 })
 
@@ -153,13 +155,13 @@ describe('an empty input', () => {
     const before = await topicNames()
     expect(await say('produce from-nothing')).toMatchObject({
       exitCode: 0,
-      notes: ['no record came, nothing was written: there is still no topic from-nothing'],
+      notes: ['the input was empty: no records were produced, and topic from-nothing was not created'],
     })
-    expect((await say('produce orders')).notes).toEqual(['no record came, nothing was written'])
+    expect((await say('produce orders')).notes).toEqual(['the input was empty: no records were produced'])
     expect((await say('produce ordrs', { isTyped: true })).notes).toEqual([
-      'there is no topic ordrs yet (did you mean orders?)',
-      'type one record a line; Ctrl-D ends',
-      'no record came, nothing was written: there is still no topic ordrs',
+      'topic ordrs does not exist yet (did you mean orders?)',
+      'type one record per line; press Ctrl-D to finish',
+      'the input was empty: no records were produced, and topic ordrs was not created',
     ])
     expect(await topicNames()).toBe(before)
   })

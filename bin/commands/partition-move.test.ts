@@ -28,7 +28,7 @@ it('partition move puts the replicas of a partition on the named brokers', async
   expect([again.exitCode, again.out, again.notes]).toEqual([
     0,
     '',
-    ['all replicas are, or are on their way, where they should be'],
+    ['nothing to move: the replicas are already assigned as requested'],
   ])
 })
 
@@ -70,11 +70,13 @@ it('partition move tells what is under way, and takes it back', async () => {
   expect((await say('partition move held')).out).toMatch(/^TOPIC.*COPIED\nheld +0 +1 +- +3 +0%\n$/)
   expect(await say('partition move held --wait 0s')).toMatchObject({
     exitCode: 1,
-    notes: [expect.stringMatching(/still being moved: held \[0\]/)],
+    notes: [expect.stringMatching(/stopped waiting for the reassignment of held \[0\]/)],
   })
-  expect((await say('partition move held --cancel')).notes).toEqual(['not moved any more: held [0]'])
+  expect((await say('partition move held --cancel')).notes).toEqual([
+    'cancelled the reassignment of held [0]',
+  ])
   expect(await replicasOf('held')).toEqual([[1]])
-  expect((await say('partition move')).notes).toEqual(['no partition is being moved'])
+  expect((await say('partition move')).notes).toEqual(['no reassignments in progress'])
 })
 
 it('partition move says what is missing or wrong', async () => {
@@ -84,7 +86,7 @@ it('partition move says what is missing or wrong', async () => {
   expect(await say('partition move nothing --to 1')).toMatchObject({ exitCode: 3 })
   expect(await say('partition move one 0 --to 1')).toMatchObject({
     exitCode: 3,
-    notes: [expect.stringMatching(/partition 0 of a topic is TOPIC:0$/)],
+    notes: [expect.stringMatching(/partition 0 of a topic, write TOPIC:0$/)],
   })
   expect(await say('partition move one --to 9')).toMatchObject({
     exitCode: 1,

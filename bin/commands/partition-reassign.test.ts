@@ -43,7 +43,7 @@ it('partition reassign takes and gives the files of kafka-reassign-partitions.sh
   expect((await replicas()).flat().sort()).toEqual([2, 3])
   expect(await say(`partition reassign --file ${plan} --verify`)).toMatchObject({
     exitCode: 0,
-    notes: ['all replicas are where the plan has them'],
+    notes: ['reassignment complete: all replicas match the plan'],
   })
   // What was printed brings everything back.
   await say(`partition reassign --file ${file(executed.out)} --execute --wait 20s`)
@@ -58,9 +58,11 @@ it('partition reassign --cancel takes back what is under way, and its throttles'
   expect((await say(`partition reassign --file ${plan} --execute --throttle 1MB`)).exitCode).toBe(0)
   const throttled = await say('config get topic t --json')
   expect(throttled.out).toContain('0:1')
-  expect((await say(`partition reassign --file ${plan} --verify`)).notes[0]).toBe('being moved: t [0]')
+  expect((await say(`partition reassign --file ${plan} --verify`)).notes[0]).toBe(
+    'reassignment in progress: t [0]',
+  )
   expect((await say(`partition reassign --file ${plan} --cancel`)).notes).toEqual([
-    'not moved any more: t [0]',
+    'cancelled the reassignment of t [0]',
   ])
   expect((await say('config get topic t --json')).out).not.toContain('0:1')
   // Its leader has yet to let go of the replica that it was filling.
@@ -91,12 +93,17 @@ it('a throttle outlasts the end of another plan, and who waits for a move hears 
   expect(await isThrottled()).toBe(true)
   await say('partition move t:0 --cancel')
   const { exitCode, notes } = await waiting
-  expect([exitCode, notes.join()]).toEqual([1, expect.stringContaining('not where they were to be: t [0]')])
+  expect([exitCode, notes.join()]).toEqual([
+    1,
+    expect.stringContaining('the replicas of t [0] do not match the plan'),
+  ])
 })
 
 it('partition reassign says what is wrong with a file', async () => {
   expect((await say(`partition reassign --file ${file('{')} --execute`)).notes[0]).toMatch(/cannot read/)
-  expect((await say(`partition reassign --file ${file('{}')} --execute`)).notes[0]).toMatch(/no "partitions"/)
+  expect((await say(`partition reassign --file ${file('{}')} --execute`)).notes[0]).toMatch(
+    /"partitions" array is missing/,
+  )
   const bad = file('{"partitions":[{"topic":"t","partition":0}]}')
   expect((await say(`partition reassign --file ${bad} --execute`)).notes[0]).toMatch(/entry 1/)
   const other = file('{"partitions":[{"topic":"t","partition":7,"replicas":[1]}]}')

@@ -75,7 +75,7 @@ describe('a broker that runs', () => {
   it('says where it is and how to go on, and ends at a signal', async () => {
     const { io, broker, running } = begin()
     await until(() => io.outText !== '')
-    expect(io.outText).toContain('listens at  0.0.0.0:4711')
+    expect(io.outText).toContain('Kafka       0.0.0.0:4711')
     expect(io.outText).toContain('kcat -b 127.0.0.1:4711 -L')
     expect(io.outText).toContain('millrace consume greetings --bootstrap 127.0.0.1:4711')
     io.interrupt()
@@ -88,7 +88,7 @@ describe('a broker that runs', () => {
     const { io } = begin(false, { throughNpm: 'app' })
     await until(() => io.outText !== '')
     expect(io.outText).toContain('  npx millrace consume greetings')
-    expect(io.outText).toContain('\nnpx millrace --help lists')
+    expect(io.outText).toContain('\nRun npx millrace --help for')
   })
 
   it('called by its path names that', async () => {
@@ -107,7 +107,7 @@ describe('a broker that runs', () => {
     const without = begin()
     const withHttp = begin(false, { http: { host: '0.0.0.0', port: 4712 } })
     await until(() => without.io.outText !== '' && withHttp.io.outText !== '')
-    expect(without.io.outText).toContain('HTTP        off (--http HOST:PORT')
+    expect(without.io.outText).toContain('HTTP        off (enable it with --http HOST:PORT')
     expect(withHttp.io.outText).toContain('http://127.0.0.1:4712/health/ready')
   })
 
@@ -167,7 +167,7 @@ describe('a broker that runs', () => {
     const io = new FakeIo()
     const code = await start(io, false, options, () => Promise.reject(new StorageError('locked', '/d', 'x')))
     expect(code).toBe(1)
-    expect(JSON.parse(io.notes[0]!)).toMatchObject({ level: 'error', msg: 'the broker ends' })
+    expect(JSON.parse(io.notes[0]!)).toMatchObject({ level: 'error', msg: 'fatal error, shutting down' })
   })
 
   it('prints one JSON line when that is asked for', async () => {
@@ -198,9 +198,7 @@ describe('a broker that runs', () => {
     const set = { 'resp.listener': '127.0.0.1:6380', 'rls.listener': '127.0.0.1:8081' }
     const { io, running } = begin(false, { more: { set } })
     await until(() => io.outText !== '')
-    expect(io.outText).toMatch(
-      /Redis +rate limits at 127.0.0.1:6380\n +Envoy +rate limits at 127.0.0.1:8081\n/,
-    )
+    expect(io.outText).toMatch(/Redis +127.0.0.1:6380\n +Envoy RLS +127.0.0.1:8081\n/)
     io.interrupt()
     await running
   })
@@ -221,7 +219,7 @@ describe('a broker that runs', () => {
     broker.fail(new StorageError('no-space', '/data/t-0/0.log', 'write failed'))
     await expect(running).rejects.toEqual(
       new CliError(
-        'there is no room left for /data/t-0/0.log: free some space, or choose another place with --data',
+        'not enough disk space to write /data/t-0/0.log: free up space, or choose another data directory with --data',
       ),
     )
     expect(broker.closed).toBe(1)
@@ -250,47 +248,47 @@ describe('a broker that cannot start says in one line what to do', () => {
   it.each([
     [
       systemError('EADDRINUSE', { syscall: 'listen', address: '127.0.0.1', port: 9092 }),
-      '127.0.0.1:9092 is in use: stop what listens there',
+      '127.0.0.1:9092 is already in use: stop the process that uses it',
     ],
     [
       systemError('EACCES', { syscall: 'listen', address: '127.0.0.1', port: 80 }),
-      'no permission to listen at 127.0.0.1:80: choose a port from 1024 on',
+      'no permission to listen on 127.0.0.1:80: choose a port of 1024 or higher',
     ],
     [
       systemError('EADDRNOTAVAIL', { syscall: 'listen', address: '192.0.2.1', port: 9092 }),
-      'this machine has no address 192.0.2.1',
+      'cannot listen on 192.0.2.1, which is not an address of this machine',
     ],
     [
       systemError('EADDRINUSE', { syscall: 'listen', address: '127.0.0.1', port: 9644 }),
-      '127.0.0.1:9644 is in use: stop what listens there, or choose another with --http HOST:PORT',
+      '127.0.0.1:9644 is already in use: stop the process that uses it, or choose another address with --http HOST:PORT',
     ],
     [
       systemError('EADDRINUSE', { syscall: 'listen', address: '127.0.0.1', port: 9192 }),
-      '127.0.0.1:9192 is in use: stop what listens there, or choose another with --peer HOST:PORT',
+      '127.0.0.1:9192 is already in use: stop the process that uses it, or choose another address with --peer HOST:PORT',
     ],
     [
       new PeerRefusedError('wrong-secret', 'the other side does not know the secret'),
-      'the cluster of 127.0.0.1:1 is not joined: the other side does not know the secret',
+      'failed to join the cluster at 127.0.0.1:1: the other side does not know the secret',
     ],
     [
       systemError('EACCES', { syscall: 'mkdir' }),
-      'no permission for the data directory /data: change its owner',
+      'no permission to access the data directory /data: change its owner',
     ],
     [systemError('ENOTDIR', { syscall: 'mkdir' }), '/data is not a directory'],
-    [systemError('EMFILE', { syscall: 'open' }), 'too many files are open'],
+    [systemError('EMFILE', { syscall: 'open' }), 'too many open files'],
     [
       new StorageError('locked', '/data/.lock', 'in use by process 4711'),
-      'the data directory /data is in use by process 4711: stop that one',
+      'the data directory /data is in use by process 4711: stop that process',
     ],
     [
       new StorageError('locked', '/data/.lock', 'taken'),
-      'the data directory /data is in use by another process: stop that one',
+      'the data directory /data is in use by another process: stop that process',
     ],
     [
       new StorageError('io', '/data', 'x', { cause: systemError('EROFS', {}) }),
-      'the data directory /data can only be read',
+      'the data directory /data is on a read-only file system',
     ],
-    [new StorageError('corrupt', '/data/journal', 'bad sum'), '/data/journal: bad sum (the data is damaged'],
+    [new StorageError('corrupt', '/data/journal', 'bad sum'), '/data/journal: bad sum (the data is corrupt'],
   ])('%s', async (error, text) => {
     const reason = await failing(error)
     expect(reason).toBeInstanceOf(CliError)
@@ -302,7 +300,7 @@ describe('a broker that cannot start says in one line what to do', () => {
   it.each(['resp.listener', 'rls.listener'])('and names the setting of %s', async (name) => {
     const error = systemError('EADDRINUSE', { syscall: 'listen', address: '127.0.0.1', port: 6380 })
     const reason = await failing(error, { set: { [name]: '127.0.0.1:6380' } })
-    expect((reason as CliError).message).toContain(`or choose another with --set ${name}=HOST:PORT`)
+    expect((reason as CliError).message).toContain(`or choose another address with --set ${name}=HOST:PORT`)
   })
 
   it('and that a setting names a certificate that is not there', async () => {
@@ -351,10 +349,10 @@ describe('settings', () => {
     }
     const everywhere = { host: '', port: 9092 }
     expect(fault({ listen: everywhere })).toMatch(
-      /^the listener PLAINTEXT is open .* --insecure lets everybody use it$/,
+      /^listener PLAINTEXT accepts remote connections without authentication: .* or pass --insecure$/,
     )
     expect(fault({ listen: everywhere, peer: everywhere })).toMatch(
-      /^the listeners PLAINTEXT and PEER are open/,
+      /^listeners PLAINTEXT and PEER accept remote connections/,
     )
     expect(fault({ listen: everywhere, insecure: true })).toBe(null)
     const set = {
@@ -363,7 +361,9 @@ describe('settings', () => {
       'peer.secret': 'x',
     }
     expect(fault({ set, peer: everywhere })).toBe(null)
-    expect(fault({ set: { ...set, 'ssl.client.auth': 'requested' } })).toMatch(/^the listener SSL is open/)
+    expect(fault({ set: { ...set, 'ssl.client.auth': 'requested' } })).toMatch(
+      /^listener SSL accepts remote connections/,
+    )
   })
 
   it('leave the usual port for HTTP to another listener that is to have it', () => {
@@ -411,8 +411,12 @@ describe('settings', () => {
       }
     }
     const peer = { host: '', port: 9192 }
-    expect(fault({})).toMatch(/127\.0\.0\.1:9192 does not lead to this broker: give it --peer :9192$/)
-    expect(fault({ peer })).toMatch(/do not reach this broker at 127\.0\.0\.1:9092: give it --listen :9092$/)
+    expect(fault({})).toMatch(
+      /cannot reach this broker's peer listener at 127\.0\.0\.1:9192: start this broker with --peer :9192$/,
+    )
+    expect(fault({ peer })).toMatch(
+      /cannot reach this broker at 127\.0\.0\.1:9092: start this broker with --listen :9092$/,
+    )
     expect(fault({ peer, advertise: { host: 'b', port: 1 } })).toBeInstanceOf(BrokerOptions)
     expect(fault({ peer, listen: { host: '', port: 9092 } })).toBeInstanceOf(BrokerOptions)
     const besides = {
@@ -437,12 +441,12 @@ describe('settings', () => {
         .filter(({ level }) => level === 'warn')
       expect(warnings).toMatchObject([
         {
-          setting: `${odd}:2`,
+          location: `${odd}:2`,
           msg: expect.stringMatching(
-            /^Unknown configuration log.retention.hour; did you mean log.retention.hours .*: it is left out$/,
+            /^ignored a setting in the config file: Unknown configuration log.retention.hour; did you mean log.retention.hours .*$/,
           ),
         },
-        { setting: `${odd}:5`, msg: expect.stringContaining('zookeeper.connect') },
+        { location: `${odd}:5`, msg: expect.stringContaining('zookeeper.connect') },
       ])
       expect(told({ config: odd })).toMatchObject({ 'num.partitions': '4' })
     })

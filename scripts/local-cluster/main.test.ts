@@ -32,14 +32,16 @@ const fromElsewhere = (...words: string[]) => outcomeOf(process.execPath, progra
 it('a cluster in one command is killed, paused, cut and healed, at its prompt and from elsewhere', async () => {
   expect((await sayTo(Number(port), 'cluster describe')).out).toContain('controller')
   cluster.say('kill 2')
-  await cluster.waitFor('stdout', /broker 2 is killed/)
+  await cluster.waitFor('stdout', /broker 2 was killed/)
   expect((await fromElsewhere('pause', '3')).stdout).toBe('broker 3 is paused\n')
   expect((await fromElsewhere('disconnect', '1', '3')).stdout).toBe('disconnected: 1 - 3\n')
   const { stdout } = await fromElsewhere('status')
-  expect(stdout).toMatch(/broker 1 .* running .*\nbroker 2 .* killed .*\nbroker 3 .* paused .*\ncut: 1 - 3\n/)
-  expect(await fromElsewhere('pause', '2')).toMatchObject({ code: 1, stderr: 'broker 2 does not run\n' })
+  expect(stdout).toMatch(
+    /broker 1 .* running .*\nbroker 2 .* killed .*\nbroker 3 .* paused .*\ndisconnected: 1 - 3\n/,
+  )
+  expect(await fromElsewhere('pause', '2')).toMatchObject({ code: 1, stderr: 'broker 2 is not running\n' })
   expect(await fromElsewhere('pause', '7')).toMatchObject({ code: 1 })
   expect(await fromElsewhere('pause')).toMatchObject({ code: 2 })
   for (const line of ['resume 3', 'reconnect', 'restart 2']) cluster.say(line)
-  await cluster.waitFor('stdout', /broker 3 goes on\nall links are whole\nbroker 2 is ready/)
+  await cluster.waitFor('stdout', /broker 3 has resumed\nno network partitions\nbroker 2 is ready/)
 }, 60_000)

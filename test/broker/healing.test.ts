@@ -153,7 +153,7 @@ test('the check of a damaged copy says that others fill it again, and they do on
     await fileSystem.removeDirectory('/data/t-0')
   }
   await cluster.done(hurt.broker.restartInPlace(repairAndRemove))
-  expect(io.notes.join()).toContain('remove the directory of the damaged partition here')
+  expect(io.notes.join()).toContain("delete the damaged partition's directory here")
   while ((await fileSystem.stat(PATH))?.byteLength !== bytes.length) await cluster.pass(100)
   expect(fileSystem.peek(PATH).equals(bytes)).toBe(true)
 })
@@ -172,7 +172,7 @@ describe('records that no broker of a cluster has whole', () => {
       expect(await logRepair(io, false, broker.fileSystem, '/data/t-0', options)).toBe(0)
     }
     await cluster.done(broker.restartInPlace(giveUp))
-    expect(io.outText).toContain('given up: record 3 of t [0]\n')
+    expect(io.outText).toContain('discarded: record 3 of t [0]\n')
     const isThereWithoutIt = ({ broker: { fileSystem } }: Member): boolean =>
       fileSystem.peek(PATH).length < bytes.length - batchLength / 2
     await cluster.until(() => cluster.members.every(isThereWithoutIt))

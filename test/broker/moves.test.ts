@@ -193,7 +193,10 @@ test('a partition that has gone on empty more than once can be moved', async () 
     while ((await broker.fileSystem.stat('/data/t-0')) === null) await cluster.pass(100)
     const goOn = async (): Promise<void> =>
       expect(
-        await logRepair(new FakeIo(), false, broker.fileSystem, '/data/t-0', { onlyCopy: true, yes: true }),
+        await logRepair(new FakeIo(), false, broker.fileSystem, '/data/t-0', {
+          removeOtherReplicas: true,
+          yes: true,
+        }),
       ).toBe(0)
     await cluster.done(broker.restartInPlace(goOn))
     await cluster.pass(2000)

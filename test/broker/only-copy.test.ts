@@ -29,13 +29,17 @@ test('of three brokers one goes on alone where the others are gone for good, and
     left!.broker.restartInPlace(async () => {
       const { fileSystem } = left!.broker
       expect(await unsafeRecover(io, false, fileSystem, '/data', [], false)).toBe(1)
-      expect(io.notes[0]).toContain('every record that only the lost brokers had, acknowledged ones too')
+      expect(io.notes[0]).toContain(
+        'Records stored only on the lost brokers are lost, even if they were acknowledged',
+      )
       expect(await unsafeRecover(io, false, fileSystem, '/data', [], true)).toBe(0)
     }),
   )
-  const told = 'copies here have gone on without those of other brokers'
+  const told = 'partitions were recovered with unsafe-recover; records may have been lost'
   expect(left!.lines.filter((line) => line.includes(told))).toHaveLength(1)
-  expect(io.outText).toContain('goes on alone: t [0] up to offset 1, without broker 2 and 3\n')
+  expect(io.outText).toContain(
+    'recovered from this replica: t [0] up to offset 1, removing the replicas on brokers 2 and 3\n',
+  )
   const client = await left!.broker.connect()
   const member = { ...left!, client }
   cluster.members[0] = member
@@ -61,7 +65,7 @@ test('a partition whose only copy is lost goes on empty, once that is said of it
   while ((await fileSystem.stat('/data/t-0')) === null) await cluster.pass(100)
   const io = new FakeIo()
   const repair = (path: string, yes: boolean) =>
-    logRepair(io, false, fileSystem, path, { onlyCopy: true, yes })
+    logRepair(io, false, fileSystem, path, { removeOtherReplicas: true, yes })
   await cluster.done(
     broker.restartInPlace(async () => {
       expect(await repair('/data', false)).toBe(1)
@@ -69,7 +73,7 @@ test('a partition whose only copy is lost goes on empty, once that is said of it
       expect(await repair('/data/t-0', true)).toBe(0)
     }),
   )
-  expect(io.outText).toContain('goes on alone: t [0] up to offset 0, empty\n')
+  expect(io.outText).toContain('recovered from this replica: t [0] up to offset 0, as an empty log\n')
   const back = { ...cluster.members[2]!, client: await broker.connect() }
   await cluster.produce('t', 'after', [back])
 })

@@ -52,7 +52,7 @@ test('unsafe-recover without names leaves a partition alone whose only voter is 
       const dry = new FakeIo()
       // Not even where all others are said to be lost.
       await unsafeRecover(dry, false, first!.broker.fileSystem, '/data', [], false, [1, 2, 3, 4])
-      expect(dry.notes.join()).toContain('t [0] was being filled here')
+      expect(dry.notes.join()).toContain('skipped t [0]: this replica was still catching up')
       expect(dry.outText).not.toContain('t [0]')
       await recover([2, 3])
     }),
@@ -76,10 +76,10 @@ test('unsafe-recover leaves a partition alone of which most voters are well', as
   const io = new FakeIo()
   const recover = (names: string[], isDone: boolean, lost?: number[]) =>
     unsafeRecover(io, false, broker.fileSystem, '/data', names, isDone, lost)
-  await expect(recover([], true)).rejects.toThrow('brokers 2, 3, 4 have votes on what is here')
-  await expect(recover(['lost:0', 'lost:7'], true)).rejects.toThrow('no copy of lost:7')
+  await expect(recover([], true)).rejects.toThrow('brokers 2, 3, 4 also have replicas of these partitions')
+  await expect(recover(['lost:0', 'lost:7'], true)).rejects.toThrow('no replica of lost:7')
   await recover([], false, [2, 3])
-  expect(io.outText).toContain('would go on alone: lost [0]')
+  expect(io.outText).toContain('would recover from this replica: lost [0]')
   expect(io.outText).not.toContain('well [0]')
 })
 
