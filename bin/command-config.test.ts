@@ -172,7 +172,7 @@ describe('the HTTP listener of a broker', () => {
   it('is looked for where the command line says that Kafka is', async () => {
     const io = ioWith('bootstrap.servers=a.example:9092')
     expect(await run(['--bootstrap', '127.0.0.2:1', 'role', 'list'], io)).toBe(EXIT_UNREACHABLE)
-    expect(io.notes.join()).toContain('cannot reach the broker's HTTP API at 127.0.0.2:9644')
+    expect(io.notes.join()).toContain("cannot reach the broker's HTTP API at 127.0.0.2:9644")
   })
 
   it('is given an API key where there is one', async () => {

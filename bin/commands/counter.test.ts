@@ -135,7 +135,11 @@ describe('millrace counter', () => {
   })
 
   it.each([
-    ['merge web home --from 127.0.0.1:1 --origin there', 4, 'cannot reach the broker's HTTP API at 127.0.0.1:1'],
+    [
+      'merge web home --from 127.0.0.1:1 --origin there',
+      4,
+      "cannot reach the broker's HTTP API at 127.0.0.1:1",
+    ],
     ['recount web nowhere', 3, 'there is no counter nowhere'],
     ['configure web --ttl soon', 2, 'ttl must be a length'],
     ['configure web --windows maybe', 2, 'Allowed choices are on, off'],

@@ -126,12 +126,16 @@ describe('millrace limit', () => {
   it('says so where nobody serves HTTP, or what does is no broker', async () => {
     const noHttp = await sayTo(broker.port, `limit list --http 127.0.0.1:${broker.port}`)
     expect(noHttp.exitCode).toBe(4)
-    expect(noHttp.notes).toEqual([expect.stringContaining('cannot reach the broker's HTTP API at 127.0.0.1:')])
+    expect(noHttp.notes).toEqual([
+      expect.stringContaining("cannot reach the broker's HTTP API at 127.0.0.1:"),
+    ])
     const server = createServer((_, response) => response.end('hello')).listen(0, '127.0.0.1')
     await once(server, 'listening')
     const { port } = server.address() as AddressInfo
     const stranger = await sayTo(broker.port, `limit list --http 127.0.0.1:${port}`)
-    expect(stranger.notes).toEqual([`error: the HTTP server at 127.0.0.1:${port} did not return JSON: check that it is a Millrace broker`])
+    expect(stranger.notes).toEqual([
+      `error: the HTTP server at 127.0.0.1:${port} did not return JSON: check that it is a Millrace broker`,
+    ])
     server.close()
   })
 })
