@@ -1,5 +1,10 @@
-import { createRequire } from 'node:module'
-import { corrupt, DecompressionError, tooLarge } from './compression-error.ts'
+import { corrupt, tooLarge } from './compression-error.ts'
+import {
+  type BlockFunction,
+  encodedBytesMax,
+  loadBlockDecoder,
+  loadBlockEncoder,
+} from './compression-lz4-block.ts'
 import type { UnpackScratch } from './compression-scratch.ts'
 import { xxhash32 } from './compression-xxhash32.ts'
 
@@ -31,50 +36,15 @@ const EXPANSION_MAX = 255
 /** Copies shorter than this are made byte by byte. */
 const COPY_BYTES_MIN = 24
 
-type BlockFunction = (input: Buffer, output: Buffer) => number
-
-interface BlockFunctions {
-  /** null: only the addon's is checked against the bounds of its buffers. */
-  readonly decode: BlockFunction | null
-  readonly encode: BlockFunction
-  readonly encodeBound: (bytes: number) => number
-}
-
-const require = createRequire(import.meta.url)
-let functions: BlockFunctions | null = null
-
-/** The addon of the lz4 package where it was built, else the package's JavaScript. */
-function blockFunctions(): BlockFunctions {
-  if (functions !== null) return functions
-  try {
-    const { decodeBlock, encodeBlock, encodeBound } = require('lz4') as Record<string, BlockFunction> & {
-      encodeBound: (bytes: number) => number
-    }
-    functions = { decode: decodeBlock!, encode: encodeBlock!, encodeBound }
-  } catch {
-    functions = portableFunctions()
-  }
-  return functions
-}
-
-function portableFunctions(): BlockFunctions {
-  try {
-    const { compress, compressBound } = require('lz4/lib/binding.js') as {
-      compress: BlockFunction
-      compressBound: (bytes: number) => number
-    }
-    return { decode: null, encode: compress, encodeBound: compressBound }
-  } catch (error) {
-    throw new DecompressionError('unavailable', `lz4: ${(error as Error).message}`)
-  }
-}
+let encodeBlock: BlockFunction | undefined
+let decodeIndependentBlock: BlockFunction | undefined
 
 /** One LZ4 frame of independent blocks, as Kafka's clients read it. Throws DecompressionError where the codec is missing. */
 export function compressLz4(data: Buffer): Buffer {
-  const { encode, encodeBound } = blockFunctions()
+  encodeBlock ??= loadBlockEncoder()
   const blocks = Math.ceil(data.length / BLOCK_BYTES)
   const output = Buffer.allocUnsafe(WRITTEN_HEADER_BYTES + blocks * 4 + data.length + 4)
-  const scratch = Buffer.allocUnsafe(encodeBound(Math.min(BLOCK_BYTES, data.length)))
+  const scratch = Buffer.allocUnsafe(encodedBytesMax(Math.min(BLOCK_BYTES, data.length)))
   output.writeUInt32LE(FRAME_MAGIC, 0)
   output[4] = VERSION_FLAGS | INDEPENDENT_FLAG
   output[5] = BLOCK_64_KIB
@@ -82,7 +52,7 @@ export function compressLz4(data: Buffer): Buffer {
   let at = WRITTEN_HEADER_BYTES
   for (let position = 0; position < data.length; position += BLOCK_BYTES) {
     const block = data.subarray(position, position + BLOCK_BYTES)
-    const bytes = encode(block, scratch)
+    const bytes = encodeBlock(block, scratch)
     const stored = bytes <= 0 || bytes >= block.length
     output.writeUInt32LE(stored ? (STORED_BIT | block.length) >>> 0 : bytes, at)
     at += 4
@@ -101,12 +71,16 @@ export function decompressLz4(data: Buffer, bytesMax: number): Buffer {
  * one, and at blocks that refer to the ones before them. The result is `scratch`'s.
  */
 export function decompressProducedLz4(data: Buffer, bytesMax: number, scratch: UnpackScratch): Buffer {
-  if (data.length < 5 || data.readUInt32LE(0) !== FRAME_MAGIC) throw corrupt('lz4: no frame')
+  if (data.length < 5 || data.readUInt32LE(0) !== FRAME_MAGIC)
+    throw corrupt('lz4: the data does not start with an LZ4 frame')
   if ((data[4]! & INDEPENDENT_FLAG) === 0)
-    throw corrupt('lz4: linked blocks, which Kafka’s clients do not read')
+    throw corrupt(
+      'lz4: the frame uses linked blocks, which Kafka clients cannot read; use independent blocks',
+    )
   const decoder = new FrameDecoder(data, bytesMax, scratch)
   const plain = decoder.decode()
-  if (decoder.frameCount > 1) throw corrupt('lz4: a second frame, which Kafka’s clients do not read')
+  if (decoder.frameCount > 1)
+    throw corrupt('lz4: the batch has more than one frame, which Kafka clients cannot read')
   return plain
 }
 
@@ -136,7 +110,6 @@ function headerChecksum(buffer: Buffer, start: number, end: number): number {
 class FrameDecoder {
   readonly #data: Buffer
   readonly #bytesMax: number
-  readonly #decodeBlock: BlockFunction | null
   /** The memory that the output lies in; null: bytes of its own. */
   readonly #scratch: UnpackScratch | null
   #position = 0
@@ -149,19 +122,18 @@ class FrameDecoder {
     this.#data = data
     this.#bytesMax = bytesMax
     this.#scratch = scratch
-    this.#decodeBlock = blockFunctions().decode
     const bytes = Math.min(bytesMax, Math.max(1024, data.length * 4))
     this.#output = scratch === null ? Buffer.allocUnsafe(bytes) : scratch.take(bytes)
   }
 
   decode(): Buffer {
-    if (this.#data.length < 4) throw corrupt('lz4: no frame')
+    if (this.#data.length < 4) throw corrupt('lz4: the data does not start with an LZ4 frame')
     while (this.#position < this.#data.length) {
       const magic = this.#uint32()
       this.frameCount++
       if (magic === FRAME_MAGIC) this.#frame()
       else if ((magic & 0xfffffff0) === SKIPPABLE_MAGIC) this.#skip(this.#uint32())
-      else throw corrupt('lz4: no frame')
+      else throw corrupt('lz4: the data does not start with an LZ4 frame')
     }
     return this.#output.subarray(0, this.#outputBytes)
   }
@@ -172,9 +144,9 @@ class FrameDecoder {
     const flags = this.#data[start]!
     const blockCode = (this.#data[start + 1]! >> 4) & 7
     if ((flags & 0xc0) !== VERSION_FLAGS || (flags & RESERVED_FLAG) !== 0)
-      throw corrupt('lz4: unknown version')
-    if ((flags & DICTIONARY_FLAG) !== 0) throw corrupt('lz4: a dictionary that nobody has')
-    if (blockCode < 4) throw corrupt('lz4: unknown block size')
+      throw corrupt('lz4: unsupported frame version')
+    if ((flags & DICTIONARY_FLAG) !== 0) throw corrupt('lz4: frames that need a dictionary are not supported')
+    if (blockCode < 4) throw corrupt('lz4: invalid block size in the frame header')
     const contentBytes = (flags & CONTENT_SIZE_FLAG) !== 0 ? this.#contentSize() : -1
     const checksum = headerChecksum(this.#data, start, this.#position)
     this.#skip(1)
@@ -182,7 +154,7 @@ class FrameDecoder {
     const outputStart = this.#outputBytes
     this.#blocks(flags, 1 << (8 + 2 * blockCode))
     if (contentBytes >= 0 && this.#outputBytes - outputStart !== contentBytes)
-      throw corrupt('lz4: not the content size of the header')
+      throw corrupt('lz4: the decompressed size differs from the size in the frame header')
     if ((flags & CONTENT_CHECKSUM_FLAG) === 0) return
     if (this.#uint32() !== xxhash32(this.#output, outputStart, this.#outputBytes))
       throw corrupt('lz4: bad content checksum')
@@ -196,7 +168,7 @@ class FrameDecoder {
       if (header === 0) return
       const length = header & 0x7fffffff
       const start = this.#position
-      if (length > blockBytesMax) throw corrupt('lz4: a block above its frame’s size')
+      if (length > blockBytesMax) throw corrupt('lz4: a block is larger than the maximum in the frame header')
       this.#skip(length)
       if ((header & STORED_BIT) !== 0) this.#store(start, length)
       else this.#decompressBlock(start, length, blockBytesMax, isLinked ? frameStart : this.#outputBytes)
@@ -216,11 +188,11 @@ class FrameDecoder {
     const wanted = Math.min(blockBytesMax, length * EXPANSION_MAX)
     this.#makeRoom(wanted)
     const room = Math.min(wanted, this.#output.length - this.#outputBytes)
-    const decode = this.#decodeBlock
     let bytes: number
-    if (decode !== null && historyStart === this.#outputBytes) {
+    if (historyStart === this.#outputBytes) {
+      decodeIndependentBlock ??= loadBlockDecoder()
       const target = this.#output.subarray(this.#outputBytes, this.#outputBytes + room)
-      bytes = decode(this.#data.subarray(start, start + length), target)
+      bytes = decodeIndependentBlock(this.#data.subarray(start, start + length), target)
     } else {
       bytes = decodeBlock(
         this.#data,
@@ -234,7 +206,7 @@ class FrameDecoder {
     }
     if (bytes < 0) {
       if (room < wanted) throw tooLarge(this.#bytesMax)
-      throw corrupt('lz4: bad block')
+      throw corrupt('lz4: a block is corrupt')
     }
     this.#outputBytes += bytes
   }
@@ -269,8 +241,8 @@ class FrameDecoder {
 
 /**
  * Decodes the block `input[start, end)` to `output` from `outputStart`, at most `room` bytes; matches may reach back to
- * `historyStart`. Returns the count, or −1 for a block that is bad or has no room. For blocks that refer to the ones
- * before them, which the addon can't see, and for every block without the addon.
+ * `historyStart`. Returns the count, or −1 for a block that is bad or has no room. Used for linked blocks, whose
+ * matches refer to earlier blocks that the native decoders do not see.
  */
 export function decodeBlock(
   input: Buffer,

@@ -1,14 +1,13 @@
 import * as fs from 'node:fs'
-import { createRequire } from 'node:module'
 import { dirname } from 'node:path'
 import { systemEnvironment } from '../../base/environment.ts'
 import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode } from './file-system.ts'
+import { bindFlock, type TryLock } from './flock.ts'
 import { ShortCalls } from './short-calls.ts'
 import { StorageError } from './storage-error.ts'
 
-const { flockSync } = createRequire(import.meta.url)('fs-ext') as {
-  flockSync(fd: number, flags: 'exnb'): void
-}
+/** Bound on first use, so that commands that lock no directory load no native package. */
+let tryLock: TryLock | undefined
 
 /** Files are for their owner alone: there are keys and passwords of others in them, and records. */
 const OWNERS_MODE = 0o600
@@ -327,10 +326,9 @@ export const nodeFileSystem: FileSystem = {
   },
 
   async lock(path, content): Promise<FileLock> {
+    tryLock ??= bindFlock()
     const fd = await run<number>(path, (done) => fs.open(path, FLAGS['append-or-create'], 0o644, done))
-    try {
-      flockSync(fd, 'exnb')
-    } catch {
+    if (!tryLock(fd)) {
       const holder = fs.readFileSync(path, 'utf8').trim()
       fs.closeSync(fd)
       throw new StorageError('locked', path, `in use by ${holder === '' ? 'another process' : holder}`)

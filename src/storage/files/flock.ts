@@ -1,0 +1,50 @@
+import { createRequire } from 'node:module'
+
+/**
+ * Takes an exclusive flock(2) on an open file without blocking. Returns false if the lock was not granted.
+ * The kernel releases the lock when the descriptor is closed or the process exits.
+ */
+export type TryLock = (fd: number) => boolean
+
+/** Loads an npm package by name, as `require` does. */
+type PackageLoader = (name: string) => unknown
+
+// These values are the same on Linux, macOS and the BSDs.
+const LOCK_EX = 2
+const LOCK_NB = 4
+
+/**
+ * Binds flock(2) through fs-ext if it was compiled at install time, and otherwise through the prebuilt koffi.
+ * Both make the same system call, so a broker that uses one excludes a broker that uses the other.
+ *
+ * @throws Error if neither package loads. A broker must not run on an unlocked data directory.
+ */
+export function bindFlock(load: PackageLoader = createRequire(import.meta.url)): TryLock {
+  const reasons: string[] = []
+  for (const bind of [bindFsExt, bindKoffi]) {
+    try {
+      return bind(load)
+    } catch (error) {
+      reasons.push((error as Error).message.split('\n')[0]!)
+    }
+  }
+  throw new Error(`cannot lock the data directory: neither fs-ext nor koffi loads (${reasons.join('; ')})`)
+}
+
+function bindFsExt(load: PackageLoader): TryLock {
+  const { flockSync } = load('fs-ext') as { flockSync(fd: number, flags: 'exnb'): void }
+  return (fd) => {
+    try {
+      flockSync(fd, 'exnb')
+      return true
+    } catch {
+      return false
+    }
+  }
+}
+
+function bindKoffi(load: PackageLoader): TryLock {
+  const koffi = load('koffi') as typeof import('koffi')
+  const flock = koffi.load(null).func('int flock(int fd, int operation)')
+  return (fd) => flock(fd, LOCK_EX | LOCK_NB) === 0
+}
