@@ -16,25 +16,18 @@ const PATH = join('docs', 'reference/configuration.md')
 
 const SECTIONS: readonly (readonly [title: string, intro: string, table: OptionTable])[] = [
   [
-    'Broker options',
-    'Given at the start, by `--set name=value` or in a properties file (`--config FILE`, the syntax of Kafka’s server.properties). Dynamic ones can also be changed while the broker runs.',
+    'Broker configs',
+    'Set these at startup with `--set name=value`, or in a properties file (`--config FILE`) with the syntax of\n' +
+      "Kafka's server.properties. You can change dynamic configs at runtime with `millrace config set`.",
     brokerOptions,
   ],
   [
     'Topic configs',
-    'Given when a topic is created or altered. Without an override the broker option in the last column counts, then the default.',
+    'Set these when you create or alter a topic. Without a topic-level value, the listed broker config applies.',
     topicOptions,
   ],
-  [
-    'Group configs',
-    'Given to one group; without that the broker option `group.` and the name counts where there is one.',
-    groupOptions,
-  ],
-  [
-    'Client metrics configs',
-    'Given to a subscription to the metrics of clients, by a name of its own.',
-    clientMetricsOptions,
-  ],
+  ['Group configs', 'These apply to one consumer, share or streams group.', groupOptions],
+  ['Client metrics configs', 'These apply to a client metrics subscription (KIP-714).', clientMetricsOptions],
 ]
 
 function shown(text: string | null): string {
@@ -46,70 +39,74 @@ function allowed(definition: OptionDefinition): string {
   const { type, min, max, oneOf } = definition
   if (oneOf !== undefined) return `${type}: ${oneOf.map(shown).join(', ')}`
   if (min !== undefined && max !== undefined) return `${type}, ${min} to ${max}`
-  if (min !== undefined) return `${type}, from ${min}`
-  if (max !== undefined) return `${type}, to ${max}`
+  if (min !== undefined) return `${type}, at least ${min}`
+  if (max !== undefined) return `${type}, at most ${max}`
   return type
 }
 
-function meaning(definition: OptionDefinition): string {
-  const { doc, accepted, differs, own } = definition
+function description({ doc, differs, own }: OptionDefinition): string {
   const notes = [
-    own === true ? 'Not an option of Kafka’s.' : '',
-    accepted === undefined ? '' : `*Accepted without effect: ${accepted}.*`,
-    differs === undefined ? '' : `*Differs: ${differs}.*`,
+    own === true ? '*Not a Kafka broker config.*' : '',
+    differs ? `*Differs from Kafka: ${differs}.*` : '',
   ]
   return [doc, ...notes].filter((part) => part !== '').join(' ')
 }
 
-function cell(text: string): string {
-  return text.replaceAll('|', '\\|').replaceAll('\n', ' ')
+function row(cells: readonly string[]): string {
+  return `| ${cells.map((text) => text.replaceAll('|', '\\|')).join(' | ')} |`
 }
 
-function section(title: string, intro: string, table: OptionTable): string[] {
+function markdownTable(columns: readonly string[], rows: readonly (readonly string[])[]): string[] {
+  return [row(columns), row(columns.map(() => '---')), ...rows.map(row), '']
+}
+
+function sortedEntries(table: OptionTable): [string, OptionDefinition][] {
+  return Object.entries(table).sort(([a], [b]) => (a < b ? -1 : 1))
+}
+
+/** The table of the configs that take effect, or no lines if there are none. */
+function effectiveConfigs(table: OptionTable): string[] {
   const isTopic = table === topicOptions
-  const columns = ['Name', 'Type', 'Default', isTopic ? 'Broker option' : 'Dynamic', 'Meaning']
-  const rows = Object.entries(table)
-    .sort(([a], [b]) => (a < b ? -1 : 1))
+  const rows = sortedEntries(table)
+    .filter(([, definition]) => treatment(definition) === 'honoured')
     .map(([name, definition]) => {
-      const synonyms = isTopicOption(name) ? brokerSynonymNames(name) : []
-      const fourth = isTopic
-        ? synonyms.map((synonym) => `\`${synonym}\``).join(', ')
-        : definition.dynamic === true
-          ? 'yes'
-          : ''
-      return [`\`${name}\``, allowed(definition), shown(definition.default), fourth, meaning(definition)]
+      const synonyms = isTopicOption(name) ? brokerSynonymNames(name).map(shown).join(', ') : ''
+      const fourth = isTopic ? synonyms : definition.dynamic === true ? 'yes' : ''
+      return [shown(name), allowed(definition), shown(definition.default), fourth, description(definition)]
     })
-  const line = (cells: readonly string[]): string => `| ${cells.map(cell).join(' | ')} |`
-  return [`## ${title}`, '', intro, '', line(columns), line(columns.map(() => '---')), ...rows.map(line), '']
+  const columns = ['Name', 'Type', 'Default', isTopic ? 'Broker config' : 'Dynamic', 'Description']
+  return rows.length === 0 ? [] : markdownTable(columns, rows)
 }
 
-function differences(): string[] {
-  const lines = SECTIONS.flatMap(([, , table]) =>
-    Object.entries(table).flatMap(([name, { differs }]) =>
-      differs === undefined ? [] : [`- \`${name}\`: ${differs}.`],
-    ),
-  )
-  return ['## What differs from Kafka on purpose', '', ...lines, '']
-}
-
-function count(table: OptionTable): string {
-  const definitions = Object.values(table)
-  const honoured = definitions.filter((definition) => treatment(definition) === 'honoured').length
-  return `${honoured} of ${definitions.length}`
+/** The configs that are accepted only for compatibility, grouped by the reason that they have no effect. */
+function ignoredConfigs(title: string, table: OptionTable): string[] {
+  const namesByReason = new Map<string, string[]>()
+  for (const [name, { accepted }] of sortedEntries(table))
+    if (accepted !== undefined) namesByReason.set(accepted, [...(namesByReason.get(accepted) ?? []), name])
+  const rows = [...namesByReason].map(([reason, names]) => [
+    `${reason[0]!.toUpperCase()}${reason.slice(1)}.`,
+    names.map(shown).join(', '),
+  ])
+  return [`### ${title} that have no effect`, '', ...markdownTable(['Reason', 'Configs'], rows)]
 }
 
 function generate(): string {
   const lines = [
-    '# Options',
+    '# Configuration reference',
     '',
-    'Written by `scripts/generate-options.ts` from the declarations in `src/broker/options/`.',
+    '<!-- Generated by scripts/generate-options.ts from src/broker/options. Run `npm run generate` to update. -->',
     '',
-    'Every option of Kafka 4.3 is known, with its default, and reported to clients as Kafka would. An option that is',
-    'accepted without effect says why. A name that is not known is refused, with the names that come near it.',
-    `Honoured are ${count(brokerOptions)} broker options, ${count(topicOptions)} topic configs, ${count(groupOptions)} group configs and ${count(clientMetricsOptions)} client metrics configs.`,
+    'Millrace accepts every Kafka 4.3 config name and reports it to clients as Kafka does. Some Kafka configs have',
+    'no effect; each section lists them with the reason. An unknown name is an error.',
     '',
-    ...differences(),
-    ...SECTIONS.flatMap(([title, intro, table]) => section(title, intro, table)),
+    ...SECTIONS.flatMap(([title, intro, table]) => [
+      `## ${title}`,
+      '',
+      intro,
+      '',
+      ...effectiveConfigs(table),
+      ...ignoredConfigs(title, table),
+    ]),
   ]
   return `${lines.join('\n').trimEnd()}\n`
 }
@@ -119,7 +116,7 @@ function main(): void {
   const present = existsSync(PATH) ? readFileSync(PATH, 'utf8') : ''
   if (present === text) return
   if (process.argv.includes('--check')) {
-    console.error(`${PATH} is not what the declarations say. Run \`node dist/scripts/generate-options.js\`.`)
+    console.error(`${PATH} is out of date. Run \`npm run generate\`.`)
     process.exitCode = 1
     return
   }

@@ -15,75 +15,75 @@ import { MemoryFileSystem } from '../src/storage/files/memory-file-system.ts'
 
 const PATH = join('docs', 'reference/protocol.md')
 
-const TOKENS = 'Without `delegation.token.secret.key`: DELEGATION_TOKEN_AUTH_DISABLED.'
+const TOKENS = 'Returns DELEGATION_TOKEN_AUTH_DISABLED unless `delegation.token.secret.key` is set.'
 const RULES =
-  'Without an authorizer: SECURITY_DISABLED. A number that says nothing is INVALID_REQUEST, where Kafka closes the connection or answers UNKNOWN_SERVER_ERROR.'
+  'Returns SECURITY_DISABLED if no authorizer is configured. An unknown enum value returns INVALID_REQUEST; Kafka closes the connection or returns UNKNOWN_SERVER_ERROR.'
 const LOGIN =
-  'Before anything else on listeners that ask who somebody is; there is nothing to log in to on others: ILLEGAL_SASL_STATE.'
-const SHARE_OFFSETS = 'There are no share groups, and none is made: GROUP_ID_NOT_FOUND.'
-const NO_SHARE = 'There are no share groups: UNSUPPORTED_VERSION, as in a Kafka whose share.version is 0.'
-const FIXED_VOTERS = 'Voters are fixed: UNSUPPORTED_VERSION.'
+  'Required before other requests on SASL listeners. Returns ILLEGAL_SASL_STATE on other listeners.'
+const SHARE_OFFSETS = 'Share groups are not supported. Returns GROUP_ID_NOT_FOUND.'
+const NO_SHARE =
+  'Share groups are not supported. Returns UNSUPPORTED_VERSION, like Kafka with share.version=0.'
+const FIXED_VOTERS = 'Millrace manages the voters itself. Returns UNSUPPORTED_VERSION.'
 
 /** The notes on APIs that are served: mostly where they differ from Kafka. */
 const NOTES: { readonly [Name in ApiName]?: string } = {
   Produce:
-    'Advertised from 0 for old clients that take it as a sign of compression; served from 3. A batch that is out of order is to be sent again for ten seconds after an election, and for one after another batch was: what it lacks may be on its way. In Kafka it is OUT_OF_ORDER_SEQUENCE_NUMBER at once.',
+    'Versions 0 to 2 are advertised only so that old clients enable compression; version 3 is the lowest accepted. An out-of-order batch gets a retriable error for 10 s after a leader election, and for 1 s after another batch got one, because the missing batch may be in flight. Kafka returns OUT_OF_ORDER_SEQUENCE_NUMBER immediately.',
   Fetch:
-    'The answer that goes beyond a quota is sent, and the next one is empty; in Kafka it is empty itself. Consumers that name no rack are served by leaders only. A follower says OFFSET_NOT_AVAILABLE of what it has not got yet; in Kafka that is OFFSET_OUT_OF_RANGE.',
-  ListOffsets:
-    'Waits for what was appended before the question to be durable; in Kafka it is not waited for.',
-  DeleteRecords:
-    'Waits for what was appended before the question to be durable; in Kafka it is not waited for.',
-  CreateTopics: 'Most replicas of a partition need a broker that is heard; in Kafka one is enough.',
+    'The response that exceeds a quota contains records, and the next one is empty; Kafka empties the first. Only leaders serve consumers that have no rack. A follower returns OFFSET_NOT_AVAILABLE for offsets that it has not replicated yet; Kafka returns OFFSET_OUT_OF_RANGE.',
+  ListOffsets: 'Waits until earlier appends are durable. Kafka does not wait.',
+  DeleteRecords: 'Waits until earlier appends are durable. Kafka does not wait.',
+  CreateTopics: "A majority of each partition's replicas must be on live brokers. Kafka requires only one.",
   AlterConfigs:
-    'Topics, brokers, groups, subscriptions to client metrics. Replaces all that was set. A resource that is named twice is refused; Kafka does not answer.',
+    'Supports topics, brokers, groups and client metrics subscriptions. Replaces all configs of the resource. A duplicate resource is rejected; Kafka does not respond.',
   IncrementalAlterConfigs:
-    'Topics, brokers, groups, subscriptions to client metrics (which are kept, and nobody pushes any). A name that no broker knows is refused with INVALID_CONFIG, where Kafka keeps it for plugins; so are options for a single listener (`listener.name.…`) and throttles of replication. Secrets, listeners, classes of the Java virtual machine and levels of loggers are only read at the start: INVALID_REQUEST. So is an operation that there is none of.',
-  DescribeConfigs: 'The one logger is `root`.',
+    'Supports topics, brokers, groups and client metrics subscriptions (stored, but unused). Unknown names return INVALID_CONFIG; Kafka stores them for plugins. Secrets, listeners, Java classes, logger levels and per-listener configs (except key store and trust store locations) cannot be changed at runtime and return INVALID_REQUEST, as does an unknown operation. Replication throttles are supported.',
+  DescribeConfigs: 'The only broker logger is `root`.',
   DescribeLogDirs:
-    'There is one directory, and nothing in it is moved or cordoned. Its usable bytes are 0 while writes are refused for lack of room.',
+    'Reports one data directory. Usable bytes is 0 while writes are rejected because disk space is low.',
   ElectLeaders:
-    'An unclean election makes no leader of a replica that lacks committed records: ELIGIBLE_LEADERS_NOT_AVAILABLE.',
-  DescribeQuorum: 'Voters are named where clients reach them. The log is Millrace’s own.',
-  UpdateFeatures: 'Raises features to levels that every broker has. What was raised is never lowered.',
+    'An unclean election never elects a replica that is missing committed records. It returns ELIGIBLE_LEADERS_NOT_AVAILABLE.',
+  DescribeQuorum: "Describes Millrace's metadata log. Voters are listed with their client addresses.",
+  UpdateFeatures: 'Upgrades features to levels that all brokers support. Downgrades are not supported.',
   SaslHandshake: LOGIN,
-  SaslAuthenticate: `${LOGIN} Another request before the last token hears that too, where its answer has a place for an error, and the connection is closed.`,
+  SaslAuthenticate: `${LOGIN} Any other request during authentication gets the same error, if its response has an error field, and the connection is closed.`,
   DescribeAcls: RULES,
   CreateAcls: RULES,
-  DeleteAcls: `${RULES} At most 10,000 rules go by one request: the filter with which they would be more takes none.`,
-  CreateDelegationToken: `${TOKENS} Owners are users: others are INVALID_PRINCIPAL_TYPE, where Kafka asks that of renewers alone.`,
+  DeleteAcls: `${RULES} One request deletes at most 10,000 ACLs. A filter that would exceed this limit deletes nothing.`,
+  CreateDelegationToken: `${TOKENS} An owner that is not a User principal returns INVALID_PRINCIPAL_TYPE; Kafka checks only renewers.`,
   RenewDelegationToken: TOKENS,
   ExpireDelegationToken: TOKENS,
   DescribeDelegationToken: TOKENS,
-  DescribeClientQuotas: 'Shows at once what was altered.',
+  DescribeClientQuotas: 'Reflects changes immediately.',
   AlterClientQuotas:
-    'Quotas are token buckets ([quotas.md](quotas.md)). A value that is not finite is refused, where Kafka takes it; clients that a request names twice keep what they have. `cluster_producer_byte_rate` and `cluster_consumer_byte_rate` are quotas of ours.',
-  AlterUserScramCredentials: 'An empty password is UNACCEPTABLE_CREDENTIAL, where Kafka has no name for it.',
-  AlterReplicaLogDirs: 'There is one directory: what lies there may stay, others are LOG_DIR_NOT_FOUND.',
+    '[Quotas](../operations/quotas.md) are token buckets. Non-finite values are rejected; Kafka accepts them. An entity listed twice in a request is left unchanged. `cluster_producer_byte_rate` and `cluster_consumer_byte_rate` are Millrace extensions.',
+  AlterUserScramCredentials: 'An empty password returns UNACCEPTABLE_CREDENTIAL.',
+  AlterReplicaLogDirs: 'A broker has one data directory. Any other directory returns LOG_DIR_NOT_FOUND.',
   UnregisterBroker:
-    'Refused with INVALID_REQUEST while the broker runs or has replicas, where Kafka asks neither.',
+    'Returns INVALID_REQUEST while the broker is running or has replicas. Kafka checks neither.',
   DescribeTopicPartitions:
-    'No eligible leader replicas are told: who may lead is decided by the votes of a partition’s replicas.',
+    "Reports no eligible leader replicas (ELR), because a partition's replicas elect their leader with Raft.",
   AddRaftVoter: FIXED_VOTERS,
   RemoveRaftVoter: FIXED_VOTERS,
   ConsumerGroupDescribe:
-    'There are classic groups only: GROUP_ID_NOT_FOUND, and clients ask by DescribeGroups.',
-  ShareGroupDescribe: 'There are no share groups: GROUP_ID_NOT_FOUND.',
-  StreamsGroupDescribe: 'There are no streams groups: GROUP_ID_NOT_FOUND.',
-  DescribeShareGroupOffsets: 'There are none.',
+    'Only classic groups are supported. Returns GROUP_ID_NOT_FOUND, and clients fall back to DescribeGroups.',
+  ShareGroupDescribe: SHARE_OFFSETS,
+  StreamsGroupDescribe: 'Streams groups are not supported. Returns GROUP_ID_NOT_FOUND.',
+  DescribeShareGroupOffsets: 'Share groups are not supported. Returns no offsets.',
   ConsumerGroupHeartbeat:
-    'There are classic groups only: UNSUPPORTED_VERSION, as in a Kafka whose group.version is 0. Clients say so, or go on by the classic protocol; where it is not advertised some wait for ever.',
+    'Only classic groups are supported. Returns UNSUPPORTED_VERSION, like Kafka with group.version=0. Clients report the error or fall back to the classic protocol.',
   ShareGroupHeartbeat: NO_SHARE,
   ShareFetch: NO_SHARE,
   ShareAcknowledge: NO_SHARE,
   StreamsGroupHeartbeat:
-    'There are no streams groups: UNSUPPORTED_VERSION, as in a Kafka whose streams.version is 0.',
+    'Streams groups are not supported. Returns UNSUPPORTED_VERSION, like Kafka with streams.version=0.',
   AlterShareGroupOffsets: SHARE_OFFSETS,
   DeleteShareGroupOffsets: SHARE_OFFSETS,
 }
 
-const TELEMETRY = 'Client metrics are not collected; Kafka does not advertise it either without a receiver.'
-const SHARE_STATE = 'Brokers ask each other by it for the state of share groups.'
+const TELEMETRY =
+  'Client metrics are not collected. Kafka also omits this API when it has no metrics receiver.'
+const SHARE_STATE = 'Used between Kafka brokers for share group state.'
 
 /** Why an API is not served. Told for whatever is not advertised. */
 const REASONS: { readonly [Name in ApiName]?: string } = {
@@ -125,27 +125,27 @@ function generate(apis: readonly AdvertisedApi[]): string {
     const api = served.get(key)
     const reason = REASONS[name]
     if (api !== undefined) {
-      assert(reason === undefined, `${name} is served: REASONS has no place for it`)
+      assert(reason === undefined, `${name} is supported: remove it from REASONS`)
       servedRows.push([String(key), name, `${api.minVersion} to ${api.maxVersion}`, NOTES[name] ?? ''])
       continue
     }
-    assert(NOTES[name] === undefined, `${name} is not served: NOTES has no place for it`)
-    assert(reason !== undefined, `${name} is served, or there is a reason why not`)
+    assert(NOTES[name] === undefined, `${name} is not supported: remove it from NOTES`)
+    assert(reason !== undefined, `${name} is not supported: add the reason to REASONS`)
     otherRows.push([String(key), name, reason])
   }
   const lines = [
-    '# Protocol',
+    '# Kafka protocol reference',
     '',
-    'Written by `scripts/generate-protocol-doc.ts` from what a broker advertises.',
+    '<!-- Generated by scripts/generate-protocol-doc.ts. Run `npm run generate` to update. -->',
     '',
-    `Of the ${names.length} APIs on the listener of a Kafka 4.3 broker, ${servedRows.length} are served, each at all of Kafka's versions. What is not served is not`,
-    'advertised either, and a request for it closes the connection, as Kafka does it. Error codes are those of Kafka 4.3; the',
-    'text beside them is our own.',
+    `Millrace advertises ${servedRows.length} of the ${names.length} APIs of a Kafka 4.3 broker, each at all of Kafka's versions. The notes list`,
+    'the differences from Kafka. Error codes match Kafka 4.3, but error messages may differ. A request for an API',
+    'that is not advertised closes the connection, as it does in Kafka.',
     '',
-    '## Served',
+    '## Advertised APIs',
     '',
     ...table(['Key', 'API', 'Versions', 'Notes'], servedRows),
-    '## Not served',
+    '## APIs that are not advertised',
     '',
     ...table(['Key', 'API', 'Why'], otherRows),
   ]
@@ -157,9 +157,7 @@ async function main(): Promise<void> {
   const present = existsSync(PATH) ? readFileSync(PATH, 'utf8') : ''
   if (present === text) return
   if (process.argv.includes('--check')) {
-    console.error(
-      `${PATH} is not what the broker advertises. Run \`node dist/scripts/generate-protocol-doc.js\`.`,
-    )
+    console.error(`${PATH} is out of date. Run \`npm run generate\`.`)
     process.exitCode = 1
     return
   }

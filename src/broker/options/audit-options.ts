@@ -4,12 +4,12 @@ import { boolean, int, long } from '../../base/options.ts'
 export const auditOptions = {
   'audit.enable': boolean(
     'true',
-    'Notes in the topic `__audit` who did what, on brokers with an authorizer or with clients who say who they are.',
+    'Writes an audit log to the topic `__audit`. Applies only when authentication or an authorizer is enabled.',
     { own: true },
   ),
   'audit.retention.bytes': long(
     '1073741824',
-    'Size of `__audit` when it is created, bytes; -1 for no limit.',
+    'The retention.bytes that the `__audit` topic is created with. -1 means no limit.',
     {
       min: -1,
       own: true,
@@ -17,7 +17,7 @@ export const auditOptions = {
   ),
   'audit.retention.ms': long(
     '7776000000',
-    'Time for which `__audit` is kept when it is created, ms; -1 for ever.',
+    'The retention.ms that the `__audit` topic is created with. -1 means no limit.',
     {
       min: -1,
       own: true,
@@ -25,7 +25,7 @@ export const auditOptions = {
   ),
   'audit.sample.every': int(
     '1000',
-    'Of the reads and writes that are allowed one of so many is noted; 0 for none. Changes and refusals always are.',
+    'The audit log records one of every N allowed reads and writes; 0 records none. Changes and denied requests are always recorded.',
     { min: 0, own: true },
   ),
 }

@@ -13,7 +13,7 @@ function faultsOf(settings: Record<string, string>): readonly string[] {
     BrokerOptions.from(settings)
     return []
   } catch (error) {
-    if (error instanceof OptionsError) return error.faults
+    if (error instanceof OptionsError) return error.errors
     throw error
   }
 }
@@ -25,7 +25,7 @@ it('listeners without a password are where this machine alone reaches them, unle
     for (const address of [':8081', '0.0.0.0:0', 'broker.example:8081']) {
       expect(faultsOf({ [`${kind}.listener`]: address })).toEqual([
         expect.stringMatching(
-          /^\w+\.listener: others than this machine would reach it, .* --insecure lets them$/,
+          /^\w+\.listener: the listener accepts remote connections without authentication\. .* --insecure$/,
         ),
       ])
       expect(faultsOf({ [`${kind}.listener`]: address, [`${kind}.remote`]: 'true' })).toEqual([])
@@ -35,7 +35,7 @@ it('listeners without a password are where this machine alone reaches them, unle
 
 it('what brokers are relieved of is not said to one of them when it starts', () => {
   expect(faultsOf({ 'draining.brokers': '3' })).toEqual([
-    expect.stringMatching(/^draining.brokers: .*all brokers/),
+    expect.stringMatching(/^draining.brokers: .*cluster-wide config/),
   ])
 })
 

@@ -125,7 +125,7 @@ export class BrokerOptions {
   get roomLimits(): { readonly lowPercent: number; readonly scarcePercent: number } {
     return {
       lowPercent: this.get('log.free.low.percent'),
-      scarcePercent: this.get('log.free.scarce.percent'),
+      scarcePercent: this.get('log.free.critical.percent'),
     }
   }
 
@@ -174,30 +174,38 @@ export class BrokerOptions {
   }
 
   #check(faults: string[]): void {
-    if (this.listeners.length === 0) faults.push('listeners: there must be at least one')
+    if (this.listeners.length === 0)
+      faults.push('listeners: at least one listener is required, such as PLAINTEXT://127.0.0.1:9092')
     for (const { name } of this.listeners) {
       if (OWN_LISTENERS.some((own) => own === name))
-        faults.push(`listeners: ${name} is the name of another listener of the broker`)
+        faults.push(`listeners: the name ${name} is reserved for a non-Kafka listener; choose another name`)
       else if (!this.#protocols.has(name))
-        faults.push(`listeners: listener.security.protocol.map has no protocol for ${name}`)
+        faults.push(
+          `listeners: listener.security.protocol.map has no protocol for ${name}; add an entry such as ${name}:SASL_SSL`,
+        )
     }
     for (const { name, host } of this.#advertised.values()) {
-      if (isWildcard(host)) faults.push(`advertised.listeners: ${name} needs a host that clients can reach`)
+      if (isWildcard(host))
+        faults.push(
+          `advertised.listeners: ${name} needs a host that clients can reach, not a wildcard address`,
+        )
       if (!this.listeners.some((listener) => listener.name === name))
-        faults.push(`advertised.listeners: ${name} is not one of listeners`)
+        faults.push(`advertised.listeners: ${name} is not defined in listeners`)
     }
     const directories = this.get('log.dirs') ?? this.get('log.dir')
     if (directories.length !== 1)
-      faults.push(`log.dirs: exactly one data directory is served, not ${directories.length}`)
+      faults.push(`log.dirs: exactly one data directory is supported, but ${directories.length} were given`)
     const brokerId = this.get('broker.id')
     if (this.#texts.has('node.id') && brokerId >= 0 && brokerId !== this.get('node.id'))
-      faults.push(`broker.id is ${brokerId} and node.id ${this.get('node.id')}: they must agree`)
+      faults.push(
+        `broker.id (${brokerId}) and node.id (${this.get('node.id')}) must be equal; set only node.id`,
+      )
     if (this.get('group.min.session.timeout.ms') > this.get('group.max.session.timeout.ms'))
       faults.push('group.min.session.timeout.ms must not exceed group.max.session.timeout.ms')
     for (const name of Object.keys(DUTY_OPTIONS))
       if (this.#texts.has(name))
         faults.push(
-          `${name}: it is said to all brokers at once, while they run: see \`millrace broker --help\``,
+          `${name}: this cluster-wide config cannot be set at startup; see \`millrace broker --help\``,
         )
     this.#checkPeers(faults)
     this.#checkRemote(faults)
@@ -214,25 +222,30 @@ export class BrokerOptions {
       if (address === null || isLoopback(address.host) || this.get(`${kind}.remote`)) continue
       if (this.asksWho(kind.toUpperCase())) continue
       faults.push(
-        `${kind}.listener: others than this machine would reach it, and nobody is asked who they are: ${kind}.remote=true or --insecure lets them`,
+        `${kind}.listener: the listener accepts remote connections without authentication. Enable authentication, set ${kind}.remote=true, or pass --insecure`,
       )
     }
   }
 
   #checkPeers(faults: string[]): void {
-    for (const name of ['peer.join', 'peer.founders'] as const) {
+    for (const name of ['peer.join', 'peer.initial.brokers'] as const) {
       const addresses = this.get(name)
       if (addresses === null) continue
       for (const address of addresses) {
         const fault = hostAndPortFault(address)
         if (fault !== null) faults.push(`${name}: ${address}: ${fault}`)
       }
-      if (this.peerListener === null) faults.push(`${name}: other brokers must reach this one: peer.listener`)
+      if (this.peerListener === null)
+        faults.push(`${name}: requires peer.listener, the address that other brokers connect to`)
     }
     const advertised = this.get('peer.advertised.listener')
     if (advertised !== null && isWildcard(hostAndPortOf(advertised).host))
-      faults.push('peer.advertised.listener: it needs a host that other brokers can reach')
-    if (this.get('peer.join') !== null && this.get('peer.founders') !== null)
-      faults.push('peer.join and peer.founders: a broker joins a cluster or founds one with others, not both')
+      faults.push(
+        'peer.advertised.listener: needs a host that other brokers can reach, not a wildcard address',
+      )
+    if (this.get('peer.join') !== null && this.get('peer.initial.brokers') !== null)
+      faults.push(
+        'peer.join and peer.initial.brokers cannot both be set: use the first to join a cluster, or the second to create one',
+      )
   }
 }

@@ -19,14 +19,14 @@ export function throttledReplicas(text: string): string | null {
 export function brokerNumbers(text: string): string | null {
   return splitList(text).every((element) => /^(0|[1-9]\d{0,9})$/.test(element))
     ? null
-    : 'Value must be a list of numbers of brokers'
+    : 'Value must be a comma-separated list of broker IDs'
 }
 
 /** Checks earliest, latest or an ISO 8601 duration of days and less. */
 export function offsetReset(text: string): string | null {
   if (text === 'earliest' || text === 'latest') return null
   const duration = /^by_duration:P(?=\d|T\d)(\d+D)?(T(?=\d)(\d+H)?(\d+M)?(\d+(\.\d{1,9})?S)?)?$/.test(text)
-  return duration ? null : 'Value must be earliest, latest or by_duration: with a duration of ISO 8601'
+  return duration ? null : 'Value must be earliest, latest or by_duration:<ISO 8601 duration>'
 }
 
 /** Checks pairs of a host and a number. */
@@ -55,7 +55,5 @@ export function keySetUrl(text: string): string | null {
     url?.protocol === 'https:' ||
     (url?.protocol === 'file:' && host === '') ||
     (url?.protocol === 'http:' && isLoopback(host))
-  return isSafe
-    ? null
-    : 'Value must be a URL of a file on this machine or of https, or of http on this machine'
+  return isSafe ? null : 'Value must be an https URL, a local file URL, or an http URL on localhost'
 }

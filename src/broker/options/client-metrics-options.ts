@@ -3,19 +3,19 @@ import { TELEMETRY } from './reasons.ts'
 
 /** The options of a subscription to the metrics of clients (KIP-714). */
 export const clientMetricsOptions = {
-  'interval.ms': int('300000', 'How often clients push their metrics, ms.', {
+  'interval.ms': int('300000', 'The interval at which clients push metrics, in milliseconds.', {
     min: 100,
     max: 3_600_000,
     dynamic: true,
     accepted: TELEMETRY,
   }),
-  metrics: list('', 'Prefixes of the names of the metrics that clients push; * for all of them.', {
+  metrics: list('', 'Name prefixes of the metrics that clients push, or * for all metrics.', {
     dynamic: true,
     accepted: TELEMETRY,
   }),
   match: list(
     '',
-    'Which clients push: patterns by client_id, client_software_name and the like; empty: all.',
+    'Patterns on client_id, client_software_name and similar fields that select which clients push metrics. Empty selects all clients.',
     {
       check: clientPatterns,
       dynamic: true,
@@ -35,9 +35,7 @@ const MATCHED: ReadonlySet<string> = new Set([
 
 function clientPatterns(text: string): string | null {
   const wrong = splitList(text).find((element) => !isClientPattern(element))
-  return wrong === undefined
-    ? null
-    : `Value must be a list of names and patterns, name=pattern; one is ${wrong}`
+  return wrong === undefined ? null : `Value must be a list of name=pattern pairs; ${wrong} is not valid`
 }
 
 function isClientPattern(element: string): boolean {

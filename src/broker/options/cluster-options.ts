@@ -8,80 +8,110 @@ export const RACK_AWARE_SELECTOR = 'org.apache.kafka.common.replica.RackAwareRep
 export const clusterOptions = {
   'alter.log.dirs.replication.quota.window.num': int(
     '11',
-    'Samples kept of the traffic between data directories.',
+    'Number of samples kept for the quota on moves between data directories.',
     { min: 1, accepted: ONEDIR },
   ),
   'alter.log.dirs.replication.quota.window.size.seconds': int(
     '1',
-    'Length of a sample of the traffic between data directories, s.',
+    'Duration of each sample for the quota on moves between data directories, in seconds.',
     { min: 1, accepted: ONEDIR },
   ),
   'broker.heartbeat.interval.ms': int(
     '2000',
-    'Time between two heartbeats of a broker to the controller, ms.',
+    'Interval between broker heartbeats to the controller, in milliseconds.',
     { accepted: KRAFT },
   ),
   'broker.session.timeout.ms': int(
     '9000',
-    'Silence after which the controller takes a broker for dead, ms.',
+    'Time without a heartbeat after which the controller fences a broker, in milliseconds.',
     { accepted: KRAFT },
   ),
-  'controlled.shutdown.enable': boolean('true', 'Moves leadership away before a shutdown.', {
-    accepted: ONE,
-  }),
+  'controlled.shutdown.enable': boolean(
+    'true',
+    'Transfers partition leadership to other brokers before shutdown.',
+    {
+      accepted: ONE,
+    },
+  ),
   'controller.listener.names': list(null, 'Listeners of the controller.', { accepted: KRAFT }),
-  'controller.quorum.append.linger.ms': int('25', 'Time the controller gathers writes for, ms.', {
-    min: 0,
+  'controller.quorum.append.linger.ms': int(
+    '25',
+    'Time that the controller waits to batch writes, in milliseconds.',
+    {
+      min: 0,
+      accepted: KRAFT,
+    },
+  ),
+  'controller.quorum.auto.join.enable': boolean('false', 'Lets a controller join the quorum automatically.', {
     accepted: KRAFT,
   }),
-  'controller.quorum.auto.join.enable': boolean('false', 'Lets a controller join the quorum by itself.', {
+  'controller.quorum.bootstrap.servers': list('', 'Addresses used to discover the controller quorum.', {
     accepted: KRAFT,
   }),
-  'controller.quorum.bootstrap.servers': list('', 'Addresses at which the quorum is found.', {
-    accepted: KRAFT,
-  }),
-  'controller.quorum.election.backoff.max.ms': int('1000', 'Longest wait between two elections, ms.', {
-    min: 0,
-    accepted: KRAFT,
-  }),
+  'controller.quorum.election.backoff.max.ms': int(
+    '1000',
+    'Maximum backoff between controller elections, in milliseconds.',
+    {
+      min: 0,
+      accepted: KRAFT,
+    },
+  ),
   'controller.quorum.election.timeout.ms': int(
     '1000',
-    'Time without an elected controller after which a new election starts, ms.',
+    'Time without an elected controller after which a new election starts, in milliseconds.',
     { min: 0, accepted: KRAFT },
   ),
-  'controller.quorum.fetch.max.bytes': int('1048576', 'Largest answer to a metadata fetch, bytes.', {
-    min: 1,
-    accepted: KRAFT,
-  }),
+  'controller.quorum.fetch.max.bytes': int(
+    '1048576',
+    'Maximum size of a metadata fetch response, in bytes.',
+    {
+      min: 1,
+      accepted: KRAFT,
+    },
+  ),
   'controller.quorum.fetch.snapshot.max.bytes': int(
     '1048576',
-    'Largest piece of a metadata snapshot, bytes.',
+    'Maximum size of a metadata snapshot chunk, in bytes.',
     { min: 1, accepted: KRAFT },
   ),
   'controller.quorum.fetch.timeout.ms': int(
     '2000',
-    'Time without an answer of the leading controller after which an election starts, ms.',
+    'Time without a response from the active controller after which an election starts, in milliseconds.',
     { min: 0, accepted: KRAFT },
   ),
-  'controller.quorum.request.timeout.ms': int('2000', 'Time a request within the quorum may take, ms.', {
-    min: 0,
-    accepted: KRAFT,
-  }),
+  'controller.quorum.request.timeout.ms': int(
+    '2000',
+    'Timeout for requests between controllers, in milliseconds.',
+    {
+      min: 0,
+      accepted: KRAFT,
+    },
+  ),
   'controller.quorum.retry.backoff.ms': int(
     '20',
-    'Wait before a request within the quorum is tried again, ms.',
+    'Backoff before a request between controllers is retried, in milliseconds.',
     { min: 0, accepted: KRAFT },
   ),
-  'controller.quorum.voters': list('', 'Voters of the quorum, id@host:port each.', { accepted: KRAFT }),
-  'controller.quota.window.num': int(
-    '11',
-    'Windows of unused controller mutation quotas that are saved up: a client may create and delete as much at once.',
-    { min: 1 },
-  ),
-  'controller.quota.window.size.seconds': int('1', 'Length of such a window, s.', { min: 1 }),
-  'controller.socket.timeout.ms': int('30000', 'Socket timeout of requests to the controller, ms.', {
+  'controller.quorum.voters': list('', 'The voters of the controller quorum, as a list of id@host:port.', {
     accepted: KRAFT,
   }),
+  'controller.quota.window.num': int(
+    '11',
+    'Number of windows of unused controller mutation quota that a client can accumulate and spend in one burst.',
+    { min: 1 },
+  ),
+  'controller.quota.window.size.seconds': int(
+    '1',
+    'Duration of one controller mutation quota window, in seconds.',
+    { min: 1 },
+  ),
+  'controller.socket.timeout.ms': int(
+    '30000',
+    'Socket timeout of requests to the controller, in milliseconds.',
+    {
+      accepted: KRAFT,
+    },
+  ),
   'follower.fetch.last.tiered.offset.enable': boolean(
     'false',
     'Lets a new follower start at the last tiered offset.',
@@ -89,12 +119,12 @@ export const clusterOptions = {
   ),
   'initial.broker.registration.timeout.ms': int(
     '60000',
-    'Time the first registration of a broker may take, ms.',
+    "Timeout for a broker's initial registration with the controller, in milliseconds.",
     { accepted: KRAFT },
   ),
   'leader.imbalance.check.interval.seconds': long(
     '300',
-    'Time between two looks for partitions not led by their preferred replica, s.',
+    'Interval between checks for partitions that are not led by their preferred replica, in seconds.',
     { min: 1 },
   ),
   'metadata.log.dir': string(null, 'Directory of the metadata log.', { accepted: ONEDIR }),
@@ -105,77 +135,103 @@ export const clusterOptions = {
   ),
   'metadata.log.max.snapshot.interval.ms': long(
     '3600000',
-    'Longest time between two metadata snapshots, ms.',
+    'Maximum time between metadata snapshots, in milliseconds.',
     { min: 0, accepted: KRAFT },
   ),
-  'metadata.log.segment.bytes': int('1073741824', 'Segment size of the metadata log, bytes.', {
+  'metadata.log.segment.bytes': int('1073741824', 'Segment size of the metadata log, in bytes.', {
     min: 8388608,
     accepted: KRAFT,
   }),
-  'metadata.log.segment.ms': long('604800000', "Age at which the metadata log's segment is rolled, ms.", {
-    accepted: KRAFT,
-  }),
+  'metadata.log.segment.ms': long(
+    '604800000',
+    "Age at which the metadata log's segment is rolled, in milliseconds.",
+    {
+      accepted: KRAFT,
+    },
+  ),
   'metadata.max.idle.interval.ms': int(
     '500',
-    'Time between two empty records of the active controller, ms.',
+    'Interval at which the active controller writes no-op records, in milliseconds.',
     { min: 0, accepted: KRAFT },
   ),
-  'metadata.max.retention.bytes': long('104857600', 'Bytes of the metadata log and snapshots kept.', {
-    accepted: KRAFT,
-  }),
-  'metadata.max.retention.ms': long('604800000', 'Age of the metadata log and snapshots kept, ms.', {
-    accepted: KRAFT,
-  }),
-  'num.replica.alter.log.dirs.threads': int(null, 'Threads that move replicas between data directories.', {
-    accepted: ONEDIR,
-  }),
-  'num.replica.fetchers': int('1', 'Threads that fetch from one other broker.', {
+  'metadata.max.retention.bytes': long(
+    '104857600',
+    'Maximum retained size of the metadata log and its snapshots, in bytes.',
+    {
+      accepted: KRAFT,
+    },
+  ),
+  'metadata.max.retention.ms': long(
+    '604800000',
+    'Retention time of the metadata log and its snapshots, in milliseconds.',
+    {
+      accepted: KRAFT,
+    },
+  ),
+  'num.replica.alter.log.dirs.threads': int(
+    null,
+    'Number of threads that move replicas between data directories.',
+    {
+      accepted: ONEDIR,
+    },
+  ),
+  'num.replica.fetchers': int('1', 'Number of threads that replicate from each source broker.', {
     min: 1,
     dynamic: true,
     accepted: LOOP,
   }),
-  'replica.fetch.backoff.ms': int('1000', 'Wait of a follower after a failed fetch, ms.', {
+  'replica.fetch.backoff.ms': int('1000', 'Backoff after a follower fetch fails, in milliseconds.', {
     min: 0,
     accepted: REPLICATION,
   }),
-  'replica.fetch.max.bytes': int('1048576', 'Bytes a follower fetches of one partition.', {
+  'replica.fetch.max.bytes': int('1048576', 'Maximum bytes that a follower fetches per partition.', {
     min: 0,
     accepted: REPLICATION,
   }),
-  'replica.fetch.min.bytes': int('1', 'Bytes a follower waits for.', { accepted: REPLICATION }),
-  'replica.fetch.response.max.bytes': int('10485760', 'Bytes a follower fetches at once.', {
-    min: 0,
+  'replica.fetch.min.bytes': int('1', 'Minimum bytes that a follower fetch waits for.', {
     accepted: REPLICATION,
   }),
-  'replica.fetch.wait.max.ms': int('500', "Time a follower's fetch waits for records, ms.", {
+  'replica.fetch.response.max.bytes': int(
+    '10485760',
+    'Maximum size of a follower fetch response, in bytes.',
+    {
+      min: 0,
+      accepted: REPLICATION,
+    },
+  ),
+  'replica.fetch.wait.max.ms': int('500', "Time a follower's fetch waits for records, in milliseconds.", {
     accepted: REPLICATION,
   }),
   'replica.high.watermark.checkpoint.interval.ms': long(
     '5000',
-    'Time between two writes of the high watermark checkpoint, ms.',
+    'Interval between writes of the high watermark checkpoint, in milliseconds.',
     { accepted: CHECKPOINT },
   ),
   'replica.lag.time.max.ms': long(
     '30000',
-    'Time after which a follower that has not caught up leaves the in-sync replicas, ms.',
+    'A follower that has not caught up for this many milliseconds is removed from the in-sync replicas (ISR).',
   ),
   'replica.selector.class': string(
     null,
-    'Chooses the replica that a consumer reads from: one in its rack, or the leader; unless it is set, the leader.',
+    'Selects the replica that consumers read from: one in their own rack (KIP-392), or the leader. When unset, consumers read from the leader.',
     { oneOf: [RACK_AWARE_SELECTOR, 'org.apache.kafka.common.replica.LeaderSelector'] },
   ),
-  'replica.socket.receive.buffer.bytes': int('65536', "Receive buffer of a follower's socket, bytes.", {
+  'replica.socket.receive.buffer.bytes': int('65536', "Receive buffer of a follower's socket, in bytes.", {
     accepted: REPLICATION,
   }),
-  'replica.socket.timeout.ms': int('30000', "Socket timeout of a follower's fetch, ms.", {
+  'replica.socket.timeout.ms': int('30000', "Socket timeout of a follower's fetch, in milliseconds.", {
     accepted: REPLICATION,
   }),
-  'replication.quota.window.num': int('11', 'Samples kept of replication traffic.', {
+  'replication.quota.window.num': int('11', 'Number of samples kept for replication quotas.', {
     min: 1,
     accepted: QUOTA,
   }),
-  'replication.quota.window.size.seconds': int('1', 'Length of a sample of replication traffic, s.', {
-    min: 1,
-    accepted: QUOTA,
-  }),
+  'replication.quota.window.size.seconds': int(
+    '1',
+    'Duration of each sample for replication quotas, in seconds.',
+    {
+      min: 1,
+      accepted: QUOTA,
+    },
+  ),
 }

@@ -151,7 +151,7 @@ function brokerSynonyms(
   dynamic: DynamicBrokerConfigs,
   withDefault: boolean,
 ): ConfigSynonym[] {
-  assert(isBrokerOption(name), `${name} is an option of the broker`)
+  assert(isBrokerOption(name), `${name} must be a known broker config`)
   const definition: OptionDefinition = brokerOptions[name]
   const candidates: readonly (readonly [string | null | undefined, ConfigSource])[] = [
     [dynamic.broker.get(name), 'dynamic-broker'],

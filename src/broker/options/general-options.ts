@@ -5,36 +5,38 @@ import { JVM, LOOP, METRICS, PURGATORY, QUOTA, ROLES, TELEMETRY } from './reason
 export const generalOptions = {
   'auto.create.topics.enable': boolean(
     'true',
-    'Creates a topic that a client asks metadata for when the client allows it.',
+    'Creates a missing topic when a client requests its metadata and allows automatic creation.',
   ),
   'auto.leader.rebalance.enable': boolean(
     'true',
-    'Gives leaderships back to preferred replicas that are in sync, from time to time.',
+    'Periodically moves partition leadership back to preferred replicas that are in sync.',
   ),
-  'broker.id': int('-1', 'Older name of node.id.'),
-  'broker.rack': string(null, 'Rack of this broker, told to clients.'),
+  'broker.id': int('-1', 'An older name for node.id.'),
+  'broker.rack': string(null, 'The rack of this broker, reported to clients.'),
   'default.replication.factor': int(
     '3',
-    'Replicas of a topic whose creator does not say, at most as many as there are brokers: when more come, it gets more of them.',
-    { differs: 'Kafka has 1, and adds no replicas later' },
+    'Replication factor of topics created without one, capped at the number of brokers. Such topics gain replicas when brokers join.',
+    { differs: "Kafka's default is 1, and Kafka never adds replicas automatically" },
   ),
   'delete.topic.enable': boolean('true', 'Lets clients delete topics.'),
   'fetch.max.bytes': int(
     '57671680',
-    'Largest answer to a fetch, bytes; a single larger batch is still served.',
+    'Maximum size of a fetch response, in bytes. A single larger batch is still returned.',
     { min: 1024 },
   ),
-  'max.incremental.fetch.session.cache.slots': int('1000', 'Fetch sessions kept at once.', { min: 0 }),
+  'max.incremental.fetch.session.cache.slots': int('1000', 'Maximum number of incremental fetch sessions.', {
+    min: 0,
+  }),
   'max.request.partition.size.limit': int(
     '2000',
-    'Partitions one answer to DescribeTopicPartitions holds at most.',
+    'Maximum number of partitions in one DescribeTopicPartitions response.',
     { min: 1 },
   ),
-  'node.id': int('1', 'Number of this broker in its cluster.', {
+  'node.id': int('1', 'The ID of this broker, unique in its cluster.', {
     min: 0,
-    differs: 'Kafka has no default; one broker is number 1 here',
+    differs: 'Kafka has no default',
   }),
-  'num.partitions': int('1', 'Partitions of a topic whose creator does not say.', { min: 1 }),
+  'num.partitions': int('1', 'Number of partitions of topics created without a partition count.', { min: 1 }),
   'process.roles': list('broker,controller', 'Roles of this process: broker, controller or both.', {
     oneOf: ['broker', 'controller'],
     differs: 'Kafka has no default',
@@ -42,79 +44,90 @@ export const generalOptions = {
   }),
   'producer.id.expiration.ms': int(
     '86400000',
-    'Idle time after which the state of an idempotent producer is dropped, ms.',
+    'Idle time after which the state of an idempotent producer is dropped, in milliseconds.',
     { min: 1, dynamic: true },
   ),
-  'telemetry.max.bytes': int('1048576', 'Largest push of client metrics, bytes.', {
+  'telemetry.max.bytes': int('1048576', 'Maximum size of a push of client metrics, in bytes.', {
     min: 1,
     accepted: TELEMETRY,
   }),
-  'background.threads': int('10', 'Threads for background work.', { min: 1, dynamic: true, accepted: LOOP }),
+  'background.threads': int('10', 'Number of threads for background work.', {
+    min: 1,
+    dynamic: true,
+    accepted: LOOP,
+  }),
   'delete.records.purgatory.purge.interval.requests': int(
     '1',
-    'Finished DeleteRecords requests kept before they are purged.',
+    'Number of completed DeleteRecords requests between purges of the purgatory.',
     { accepted: PURGATORY },
   ),
   'fetch.purgatory.purge.interval.requests': int(
     '1000',
-    'Finished parked fetches kept before they are purged.',
+    'Number of completed fetch requests between purges of the purgatory.',
     { accepted: PURGATORY },
   ),
   'producer.purgatory.purge.interval.requests': int(
     '1000',
-    'Finished parked produce requests kept before they are purged.',
+    'Number of completed produce requests between purges of the purgatory.',
     { accepted: PURGATORY },
   ),
   'share.fetch.purgatory.purge.interval.requests': int(
     '1000',
-    'Finished parked share fetches kept before they are purged.',
+    'Number of completed share fetch requests between purges of the purgatory.',
     { accepted: PURGATORY },
   ),
-  'alter.config.policy.class.name': className(null, 'Class that judges configuration changes.', {
+  'alter.config.policy.class.name': className(null, 'Java class that validates configuration changes.', {
     accepted: JVM,
   }),
-  'create.topic.policy.class.name': className(null, 'Class that judges new topics.', { accepted: JVM }),
+  'create.topic.policy.class.name': className(null, 'Java class that validates topic creation requests.', {
+    accepted: JVM,
+  }),
   'config.providers': list('', 'Names of the providers that resolve placeholders in this configuration.', {
     dynamic: true,
     accepted: JVM,
   }),
-  'kafka.metrics.polling.interval.secs': int('10', 'Polling interval of the metrics reporters, s.', {
+  'kafka.metrics.polling.interval.secs': int('10', 'Polling interval of the metrics reporters, in seconds.', {
     min: 1,
     accepted: JVM,
   }),
-  'kafka.metrics.reporters': list('', "Classes that report the broker's older metrics.", { accepted: JVM }),
+  'kafka.metrics.reporters': list('', "Java classes that report the broker's Yammer metrics.", {
+    accepted: JVM,
+  }),
   'metric.reporters': list(
     'org.apache.kafka.common.metrics.JmxReporter',
     "Classes that report the broker's metrics.",
     { dynamic: true, accepted: JVM },
   ),
-  'metrics.num.samples': int('2', 'Samples a metric is averaged over.', { min: 1, accepted: METRICS }),
+  'metrics.num.samples': int('2', 'Number of samples used to compute a metric.', {
+    min: 1,
+    accepted: METRICS,
+  }),
   'metrics.recording.level': string('INFO', 'Which metrics are recorded: INFO, DEBUG or TRACE.', {
     accepted: METRICS,
   }),
-  'metrics.sample.window.ms': long('30000', "Length of a metric's sample, ms.", {
+  'metrics.sample.window.ms': long('30000', 'Duration of each metric sample, in milliseconds.', {
     min: 1,
     accepted: METRICS,
   }),
   'quota.scope': string(
     'broker',
-    'Over what producer_byte_rate and consumer_byte_rate hold: each broker by itself, or the whole cluster.',
+    'Whether the producer_byte_rate and consumer_byte_rate quotas apply per broker or across the whole cluster.',
     { oneOf: ['broker', 'cluster'], dynamic: true, own: true },
   ),
   'quota.window.num': int(
     '11',
-    'Windows of unused client quotas that are saved up: a client may use as much at once.',
+    'Number of windows of unused quota that a client can accumulate and spend in one burst.',
     { min: 1, differs: QUOTA },
   ),
   'quota.window.size.seconds': int(
     '1',
-    'Length of such a window, s. For what it fetches, or its share of the event loop, no client is held back longer at a time.',
+    'Duration of one client quota window, in seconds. It is also the longest single throttle for fetch and request quotas.',
     { min: 1, differs: QUOTA },
   ),
-  'client.quota.callback.class': className(null, 'Class that sets client quotas.', { accepted: JVM }),
+  'client.quota.callback.class': className(null, 'Java class that sets client quotas.', { accepted: JVM }),
   'max.broker.partitions': int(
     '50000',
-    'Partitions that may exist; beyond, topics and partitions are refused.',
+    'Maximum number of partitions. Requests to create more topics or partitions are rejected.',
     { min: 1, own: true },
   ),
 }

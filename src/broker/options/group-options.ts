@@ -6,39 +6,55 @@ import { G848, SHARE, STREAMS } from './reasons.ts'
 export const groupOptions = {
   'consumer.assignment.interval.ms': int(
     '1000',
-    'Shortest time between two assignments of a consumer group, ms.',
+    'Minimum time between assignments of a consumer group, in milliseconds.',
     { min: 0, dynamic: true, accepted: G848 },
   ),
   'consumer.heartbeat.interval.ms': int(
     '5000',
-    'Heartbeat interval handed to members of a consumer group, ms.',
+    'Heartbeat interval for members of a consumer group, in milliseconds.',
     { min: 1, dynamic: true, accepted: G848 },
   ),
-  'consumer.session.timeout.ms': int('45000', 'Silence after which a consumer group drops a member, ms.', {
-    min: 1,
-    dynamic: true,
-    accepted: G848,
-  }),
-  'share.assignment.interval.ms': int('1000', 'Shortest time between two assignments of a share group, ms.', {
-    min: 0,
-    dynamic: true,
-    accepted: SHARE,
-  }),
+  'consumer.session.timeout.ms': int(
+    '45000',
+    'Time without a heartbeat after which a member is removed from a consumer group, in milliseconds.',
+    {
+      min: 1,
+      dynamic: true,
+      accepted: G848,
+    },
+  ),
+  'share.assignment.interval.ms': int(
+    '1000',
+    'Minimum time between assignments of a share group, in milliseconds.',
+    {
+      min: 0,
+      dynamic: true,
+      accepted: SHARE,
+    },
+  ),
   'share.auto.offset.reset': string(
     'latest',
     'Where a share group without offsets starts: latest, earliest or by_duration:PnDTnHnMn.nS.',
     { check: offsetReset, dynamic: true, accepted: SHARE },
   ),
-  'share.delivery.count.limit': int('5', 'Deliveries after which a share group gives a record up.', {
-    min: 2,
-    dynamic: true,
-    accepted: SHARE,
-  }),
-  'share.heartbeat.interval.ms': int('5000', 'Heartbeat interval handed to members of a share group, ms.', {
-    min: 1,
-    dynamic: true,
-    accepted: SHARE,
-  }),
+  'share.delivery.count.limit': int(
+    '5',
+    'Maximum number of delivery attempts for a record in a share group.',
+    {
+      min: 2,
+      dynamic: true,
+      accepted: SHARE,
+    },
+  ),
+  'share.heartbeat.interval.ms': int(
+    '5000',
+    'Heartbeat interval for members of a share group, in milliseconds.',
+    {
+      min: 1,
+      dynamic: true,
+      accepted: SHARE,
+    },
+  ),
   'share.isolation.level': string(
     'read_uncommitted',
     'Whether a share group sees records of open and aborted transactions.',
@@ -46,47 +62,55 @@ export const groupOptions = {
   ),
   'share.partition.max.record.locks': int(
     '2000',
-    'Records of one partition that a share group may hold acquired at once.',
+    'Maximum number of record locks that a share group may hold per partition.',
     { min: 100, dynamic: true, accepted: SHARE },
   ),
   'share.record.lock.duration.ms': int(
     '30000',
-    'How long a member of a share group holds an acquired record, ms.',
+    'Duration of the acquisition lock on a record in a share group, in milliseconds.',
     { min: 1000, dynamic: true, accepted: SHARE },
   ),
   'share.renew.acknowledge.enable': boolean(
     'true',
-    'Lets members of a share group renew the hold on a record.',
+    'Lets members of a share group renew the acquisition lock on a record.',
     { dynamic: true, accepted: SHARE },
   ),
-  'share.session.timeout.ms': int('45000', 'Silence after which a share group drops a member, ms.', {
-    min: 1,
-    dynamic: true,
-    accepted: SHARE,
-  }),
+  'share.session.timeout.ms': int(
+    '45000',
+    'Time without a heartbeat after which a member is removed from a share group, in milliseconds.',
+    {
+      min: 1,
+      dynamic: true,
+      accepted: SHARE,
+    },
+  ),
   'streams.assignment.interval.ms': int(
     '1000',
-    'Shortest time between two assignments of a streams group, ms.',
+    'Minimum time between assignments of a streams group, in milliseconds.',
     { min: 0, dynamic: true, accepted: STREAMS },
   ),
   'streams.heartbeat.interval.ms': int(
     '5000',
-    'Heartbeat interval handed to members of a streams group, ms.',
+    'Heartbeat interval for members of a streams group, in milliseconds.',
     { min: 1, dynamic: true, accepted: STREAMS },
   ),
   'streams.initial.rebalance.delay.ms': int(
     '3000',
-    'Time an empty streams group waits for more members before it assigns, ms.',
+    'Time that an empty streams group waits for more members before its first assignment, in milliseconds.',
     { min: 0, dynamic: true, accepted: STREAMS },
   ),
-  'streams.num.standby.replicas': int('0', 'Standby copies of each task of a streams group.', {
+  'streams.num.standby.replicas': int('0', 'Number of standby replicas for each task of a streams group.', {
     min: 0,
     dynamic: true,
     accepted: STREAMS,
   }),
-  'streams.session.timeout.ms': int('45000', 'Silence after which a streams group drops a member, ms.', {
-    min: 1,
-    dynamic: true,
-    accepted: STREAMS,
-  }),
+  'streams.session.timeout.ms': int(
+    '45000',
+    'Time without a heartbeat after which a member is removed from a streams group, in milliseconds.',
+    {
+      min: 1,
+      dynamic: true,
+      accepted: STREAMS,
+    },
+  ),
 }

@@ -13,7 +13,7 @@ export function hostAndPortFault(text: string): string | null {
   const match = HOST_PORT.exec(text.trim())
   return match !== null && Number(match[1]) <= 65535
     ? null
-    : 'Value must be HOST:PORT, or :PORT for every interface'
+    : 'Value must be HOST:PORT, or :PORT for all interfaces'
 }
 
 /** The parts of a text without that fault. */

@@ -5,42 +5,48 @@ import { hostAndPortFault, NO_LISTENER } from './host-and-port.ts'
 export const httpOptions = {
   'http.listener': string(
     null,
-    'HOST:PORT where health, metrics, profiles and records are served over HTTP; port 0 takes a free one, :PORT is on every interface. Without it, or with none, there is no such listener; `millrace start` has one at 127.0.0.1:9644 unless it is told otherwise.',
+    'HOST:PORT of the HTTP listener, which serves the API, health checks, metrics and profiles. Port 0 picks a free port, :PORT binds all interfaces, and none disables the listener. `millrace start` defaults to 127.0.0.1:9644.',
     { own: true, check: (text) => (text === NO_LISTENER ? null : hostAndPortFault(text)) },
   ),
   'http.max.connections': int(
     '256',
-    'HTTP connections at once; beyond, the one that has been idle for longest is closed, or the newest where none is.',
+    'Maximum number of HTTP connections. At the limit, the broker closes the longest-idle connection, or the new one if none is idle.',
     {
       min: 1,
       own: true,
     },
   ),
-  'http.request.max.bytes': int('1048576', 'Largest body of an HTTP request, bytes.', { min: 0, own: true }),
+  'http.request.max.bytes': int('1048576', 'Maximum size of an HTTP request body, in bytes.', {
+    min: 0,
+    own: true,
+  }),
   'http.header.timeout.ms': int(
     '10000',
-    'Time that an HTTP client has for the head of a request, ms; for the whole of it twice that.',
+    'Timeout for receiving the headers of an HTTP request, in milliseconds. The whole request must arrive within twice this time.',
     { min: 100, own: true },
   ),
   'http.profiles.remote': boolean(
     'false',
-    'Serves profiles of the process not only to this machine. A heap snapshot holds records.',
+    'Allows remote clients to download CPU and heap profiles. Heap snapshots contain record data.',
     { own: true },
   ),
   'http.records.remote': boolean(
     'false',
-    'Lets whoever reaches the HTTP listener write and read records there, also if they do not say who they are; else only users and this machine can.',
+    'Allows unauthenticated remote clients to produce and consume over HTTP. When false, only authenticated users and localhost can.',
     { own: true },
   ),
   'metrics.topics.max': int(
     '100',
-    'Topics with metrics of their own; the others are added up as the topic __other.',
+    'Maximum number of topics with per-topic metrics. Further topics are aggregated under the label __other.',
     { min: 0, own: true },
   ),
   'metrics.partitions.max': int(
     '1000',
-    'Partitions with metrics of their own, and pairs of a group and a partition with a lag of their own.',
+    'Maximum number of partitions with per-partition metrics, and of group-partition pairs with a lag metric.',
     { min: 0, own: true },
   ),
-  'metrics.groups.max': int('100', 'Consumer groups with metrics of their own.', { min: 0, own: true }),
+  'metrics.groups.max': int('100', 'Maximum number of consumer groups with per-group metrics.', {
+    min: 0,
+    own: true,
+  }),
 }

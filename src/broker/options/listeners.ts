@@ -37,7 +37,8 @@ export function parseListeners(option: string, text: string, faults: string[]): 
       faults.push(`${option}: the listener name ${listener.name} is given twice`)
     else listeners.push(listener)
   }
-  if (listeners.length > LISTENERS_MAX) faults.push(`${option}: more than ${LISTENERS_MAX} listeners`)
+  if (listeners.length > LISTENERS_MAX)
+    faults.push(`${option}: at most ${LISTENERS_MAX} listeners are supported`)
   return listeners
 }
 
@@ -54,7 +55,9 @@ export function parseProtocolMap(
     if (name === undefined || named === undefined || rest.length > 0)
       faults.push(`${option}: ${element} is not of the form NAME:PROTOCOL`)
     else if (protocol === undefined)
-      faults.push(`${option}: ${named} is none of ${SECURITY_PROTOCOLS.join(', ')}`)
+      faults.push(
+        `${option}: unknown security protocol ${named}; use one of ${SECURITY_PROTOCOLS.join(', ')}`,
+      )
     else protocols.set(name.trim().toUpperCase(), protocol)
   }
   return protocols

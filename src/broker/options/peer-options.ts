@@ -5,37 +5,37 @@ import { hostAndPortFault, NO_LISTENER } from './host-and-port.ts'
 export const peerOptions = {
   'peer.listener': string(
     null,
-    'HOST:PORT where other brokers of the cluster reach this one; port 0 takes a free one, :PORT is on every interface. Without it, or with none, the broker is alone.',
+    'HOST:PORT that this broker listens on for other brokers (Raft traffic). Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the broker runs standalone.',
     { own: true, check: (text) => (text === NO_LISTENER ? null : hostAndPortFault(text)) },
   ),
   'peer.advertised.listener': string(
     null,
-    'HOST:PORT that other brokers are told, where it is not the one of peer.listener.',
+    'HOST:PORT advertised to other brokers, if it differs from peer.listener.',
     { own: true, check: hostAndPortFault },
   ),
   'peer.join': list(
     null,
-    'HOST:PORT of the peer.listener of some brokers of a cluster. A broker whose data directory is new joins it.',
+    'The peer.listener addresses (HOST:PORT) of one or more brokers in an existing cluster. A broker with an empty data directory joins that cluster.',
     { own: true },
   ),
-  'peer.founders': list(
+  'peer.initial.brokers': list(
     null,
-    'HOST:PORT of the peer.listener of all brokers that are started together as a new cluster, the same list for each. The first founds it when all are there; one that finds a cluster among them joins it. Once a broker is in a cluster it counts no more.',
+    'The peer.listener addresses (HOST:PORT) of all brokers of a new cluster. Use the same list on each broker. The first broker creates the cluster once all are reachable, unless one of them is already in a cluster. Ignored after a broker has joined.',
     { own: true },
   ),
   'features.auto.activation': boolean(
     'true',
-    'Finalises levels of features by itself once every broker has them and all have run for features.auto.activation.delay.ms. false holds them back, so that one may still go back to the release before.',
+    'Finalizes new feature levels automatically once all brokers support them and have run for features.auto.activation.delay.ms. Set to false to keep a downgrade to the previous release possible.',
     { own: true, dynamic: true },
   ),
   'features.auto.activation.delay.ms': long(
     '86400000',
-    'How long all brokers must have run without a stop until levels of features are finalised, ms.',
+    'Time that all brokers must run without a restart before new feature levels are finalized, in milliseconds.',
     { own: true, dynamic: true, min: 0 },
   ),
   'peer.secret': password(
     null,
-    'A long random text that all brokers of a cluster share: who does not know it is not let in. Nothing is encrypted by it.',
+    'A long random secret that all brokers of a cluster share to authenticate each other. It does not encrypt traffic.',
     { own: true },
   ),
 }

@@ -20,7 +20,9 @@ interface Property {
  */
 export function propertiesOf(text: string): Property[] {
   if (text.length > PROPERTIES_TEXT_MAX)
-    throw new OptionsError([`the properties have more than ${PROPERTIES_TEXT_MAX} characters`])
+    throw new OptionsError([
+      `the properties file is too large: the limit is ${PROPERTIES_TEXT_MAX} characters`,
+    ])
   return [...logicalLines(text)].map(({ text: line, number }) => {
     const nameEnd = nameEndOf(line)
     const separator = /^[ \t\f]*[=:]?[ \t\f]*/.exec(line.slice(nameEnd))![0]
@@ -32,7 +34,10 @@ export function propertiesOf(text: string): Property[] {
   })
 }
 
-/** As `propertiesOf`, by name. Throws OptionsError. */
+/**
+ * Parses a Java properties file, such as Kafka's `server.properties`, into a map. If a name is repeated, its
+ * last value wins. Throws `OptionsError` if the text is too large or has an invalid escape.
+ */
 export function parseProperties(text: string): Map<string, string> {
   return new Map(propertiesOf(text).map(({ name, value }) => [name, value]))
 }

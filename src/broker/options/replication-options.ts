@@ -8,42 +8,42 @@ const UNLIMITED = '9223372036854775807'
 export const replicationOptions = {
   'follower.replication.throttled.rate': long(
     UNLIMITED,
-    'Bytes a second that this broker is sent, of partitions in follower.replication.throttled.replicas, where it is not in sync.',
+    'Maximum rate at which this broker receives data for out-of-sync replicas listed in follower.replication.throttled.replicas, in bytes per second.',
     { min: 0, dynamic: true },
   ),
   'leader.replication.throttled.rate': long(
     UNLIMITED,
-    'Bytes a second that this broker sends, of partitions in leader.replication.throttled.replicas, to followers that are not in sync.',
+    'Maximum rate at which this broker sends data to out-of-sync followers of partitions listed in leader.replication.throttled.replicas, in bytes per second.',
     { min: 0, dynamic: true },
   ),
   'replica.alter.log.dirs.io.max.bytes.per.second': long(
     UNLIMITED,
-    'Bytes a second that are moved between data directories.',
+    'Maximum rate of moving replicas between data directories, in bytes per second.',
     { min: 0, dynamic: true, accepted: ONEDIR },
   ),
-  'replica.copy.bytes.per.second': long(
+  'replica.catchup.bytes.per.second': long(
     '41943040',
-    'Bytes a second by which followers that are not in sync come nearer to this broker, all together, where no throttle of Kafka is set for them: partitions that are moved, and brokers that were away. Followers in sync are never held back.',
+    'Total rate at which out-of-sync followers catch up from this broker after a reassignment or an outage, in bytes per second, on top of new writes. Applies when no Kafka replication throttle is set. In-sync followers are never throttled.',
     { min: 1, own: true, dynamic: true },
   ),
-  'replica.copy.partitions.max': int(
+  'replica.catchup.partitions.max': int(
     '8',
-    'Partitions that a broker copies at a time to followers that are not in sync; others wait for their turn.',
+    'Maximum number of partitions that a broker replicates to out-of-sync followers at the same time. Other partitions wait.',
     { min: 1, own: true, dynamic: true },
   ),
   'maintenance.brokers': list(
     '',
-    'Numbers of the brokers that lead nothing and get no new replicas, while they follow as before. `millrace broker maintenance` sets it, for all brokers at once.',
+    'IDs of brokers in maintenance mode. They keep replicating, but lead no partitions and get no new replicas. Set by `millrace broker maintenance`.',
     { own: true, dynamic: true, check: brokerNumbers },
   ),
   'draining.brokers': list(
     '',
-    'Numbers of the brokers whose replicas and leaderships go to others. `millrace broker drain` sets it, for all brokers at once.',
+    'IDs of brokers whose replicas are being moved to other brokers. Set by `millrace broker drain`.',
     { own: true, dynamic: true, check: brokerNumbers },
   ),
   'leaving.brokers': list(
     '',
-    'The same of brokers that are forgotten once they have nothing left and have stopped. `millrace broker decommission` sets it, for all brokers at once.',
+    'IDs of brokers that are being drained and will be unregistered once they are empty and stopped. Set by `millrace broker decommission`.',
     { own: true, dynamic: true, check: brokerNumbers },
   ),
 }

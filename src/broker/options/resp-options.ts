@@ -5,12 +5,12 @@ import { hostAndPortFault, NO_LISTENER } from './host-and-port.ts'
 export const respOptions = {
   'resp.listener': string(
     null,
-    'HOST:PORT where clients of Redis ask for rate limits; port 0 takes a free one, :PORT is on every interface. Without it, or with none, there is no such listener.',
+    'HOST:PORT of the listener for Redis clients (RESP). Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the listener is disabled.',
     { own: true, check: (text) => (text === NO_LISTENER ? null : hostAndPortFault(text)) },
   ),
   'resp.remote': boolean(
     'false',
-    'Lets resp.listener be where others than this machine reach it, also if nobody there is asked who they are.',
+    'Allows resp.listener to accept remote connections without authentication.',
     { own: true },
   ),
 }

@@ -5,12 +5,10 @@ import { hostAndPortFault, NO_LISTENER } from './host-and-port.ts'
 export const rlsOptions = {
   'rls.listener': string(
     null,
-    'HOST:PORT where Envoy asks for rate limits over gRPC; port 0 takes a free one, :PORT is on every interface. Without it, or with none, there is no such listener.',
+    "HOST:PORT of the gRPC listener that implements Envoy's rate limit service. Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the listener is disabled.",
     { own: true, check: (text) => (text === NO_LISTENER ? null : hostAndPortFault(text)) },
   ),
-  'rls.remote': boolean(
-    'false',
-    'Lets rls.listener be where others than this machine reach it, also if nobody there is asked who they are.',
-    { own: true },
-  ),
+  'rls.remote': boolean('false', 'Allows rls.listener to accept remote connections without authentication.', {
+    own: true,
+  }),
 }

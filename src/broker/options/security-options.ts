@@ -6,50 +6,54 @@ import { JAAS, JVM, KERBEROS, LOGIN, LOGIN_SIZE, MECHANISMS, PEERS, STORE, TLS }
 export const securityOptions = {
   'authorizer.class.name': string(
     '',
-    'The authorizer of Kafka, whose rules (ACLs) then decide who may do what; without it everybody may do everything.',
+    "Set to Kafka's StandardAuthorizer class name to enforce ACLs. When empty, every client is allowed every operation.",
     { oneOf: ['', 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'] },
   ),
   'super.users': string(
     '',
-    'Users who may do everything, User:NAME each, with semicolons between them; as for the authorizer of Kafka.',
+    "Principals that bypass ACL checks, as a semicolon-separated list of User:NAME. Same as in Kafka's StandardAuthorizer.",
     { own: true },
   ),
   'allow.everyone.if.no.acl.found': boolean(
     'false',
-    'Lets everybody use what no rule is about; as for the authorizer of Kafka.',
+    "Allows all users to access resources that have no ACL. Same as in Kafka's StandardAuthorizer.",
     { own: true },
   ),
   'connection.failed.authentication.delay.ms': int(
     '100',
-    'Wait before a connection that failed to authenticate is closed, ms.',
+    'Delay before the broker closes a connection that failed authentication, in milliseconds.',
     { min: 0 },
   ),
   'connections.max.reauth.ms': long(
     '0',
-    'Time after which a client must authenticate again, ms; 0 for never.',
+    'Time after which a client must re-authenticate, in milliseconds. 0 disables re-authentication.',
   ),
   'delegation.token.expiry.check.interval.ms': long(
     '3600000',
-    'Time between two looks for expired delegation tokens, ms.',
+    'Interval between checks for expired delegation tokens, in milliseconds.',
     { min: 1 },
   ),
   'delegation.token.expiry.time.ms': long(
     '86400000',
-    'Time a delegation token lives unless it is renewed, ms.',
+    'Time after which a delegation token expires unless it is renewed, in milliseconds.',
     { min: 1 },
   ),
-  'delegation.token.max.lifetime.ms': long('604800000', 'Longest life of a delegation token, ms.', {
-    min: 1,
-  }),
+  'delegation.token.max.lifetime.ms': long(
+    '604800000',
+    'Maximum lifetime of a delegation token, in milliseconds.',
+    {
+      min: 1,
+    },
+  ),
   'delegation.token.secret.key': password(null, 'Secret that delegation tokens are signed with.'),
   'principal.builder.class': className(
     'org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder',
-    'Class that makes a principal of a connection.',
+    'Java class that builds the principal of a connection.',
     { dynamic: true, accepted: JVM },
   ),
   'security.bootstrap.users': password(
     null,
-    'The first users, which a cluster is given once, at a start where it has none; `millrace security init` writes it. Each is NAME=MECHANISM:KEYS, with semicolons between them: no password can be read from it.',
+    'Initial users, created once when a cluster starts without any. A semicolon-separated list of NAME=MECHANISM:KEYS that contains SCRAM keys, not passwords. `millrace security init` generates it.',
     { own: true },
   ),
   'security.inter.broker.protocol': string('PLAINTEXT', 'Security protocol between brokers.', {
@@ -57,7 +61,9 @@ export const securityOptions = {
     accepted: PEERS,
   }),
   'security.providers': string(null, 'Classes that provide security algorithms.', { accepted: JVM }),
-  'sasl.client.callback.handler.class': className(null, 'Class of SASL client callbacks.', { accepted: JVM }),
+  'sasl.client.callback.handler.class': className(null, 'Java class for SASL client callbacks.', {
+    accepted: JVM,
+  }),
   'sasl.enabled.mechanisms': list('GSSAPI', 'SASL mechanisms offered to clients.', {
     differs: MECHANISMS,
   }),
@@ -66,10 +72,14 @@ export const securityOptions = {
     dynamic: true,
     accepted: KERBEROS,
   }),
-  'sasl.kerberos.min.time.before.relogin': long('60000', 'Shortest time between two Kerberos logins, ms.', {
-    dynamic: true,
-    accepted: KERBEROS,
-  }),
+  'sasl.kerberos.min.time.before.relogin': long(
+    '60000',
+    'Minimum time between Kerberos logins, in milliseconds.',
+    {
+      dynamic: true,
+      accepted: KERBEROS,
+    },
+  ),
   'sasl.kerberos.principal.to.local.rules': list(
     'DEFAULT',
     'Rules that map Kerberos principals to short names.',
@@ -81,44 +91,64 @@ export const securityOptions = {
   }),
   'sasl.kerberos.ticket.renew.jitter': double(
     '0.05',
-    "Random share added to the time of a ticket's renewal.",
+    'Random jitter added to the Kerberos ticket renewal time, as a fraction.',
     { dynamic: true, accepted: KERBEROS },
   ),
   'sasl.kerberos.ticket.renew.window.factor': double(
     '0.8',
-    "Share of a ticket's life after which it is renewed.",
+    "Fraction of a Kerberos ticket's lifetime after which it is renewed.",
     { dynamic: true, accepted: KERBEROS },
   ),
-  'sasl.login.callback.handler.class': className(null, 'Class of SASL login callbacks.', { accepted: JVM }),
-  'sasl.login.class': className(null, 'Class of the SASL login.', { accepted: JVM }),
-  'sasl.login.connect.timeout.ms': int(null, 'Connection timeout of the login provider, ms.', {
+  'sasl.login.callback.handler.class': className(null, 'Java class for SASL login callbacks.', {
+    accepted: JVM,
+  }),
+  'sasl.login.class': className(null, 'Java class for the SASL login.', { accepted: JVM }),
+  'sasl.login.connect.timeout.ms': int(null, 'Connection timeout of the login provider, in milliseconds.', {
     accepted: LOGIN,
   }),
-  'sasl.login.read.timeout.ms': int(null, 'Read timeout of the login provider, ms.', { accepted: LOGIN }),
+  'sasl.login.read.timeout.ms': int(null, 'Read timeout of the login provider, in milliseconds.', {
+    accepted: LOGIN,
+  }),
   'sasl.login.refresh.buffer.seconds': short(
     '300',
-    'Time before its end at which a login is refreshed at the latest, s.',
+    'Minimum time before its expiry at which a login credential is refreshed, in seconds.',
     { dynamic: true, accepted: LOGIN },
   ),
-  'sasl.login.refresh.min.period.seconds': short('60', 'Shortest time between two refreshes of a login, s.', {
-    dynamic: true,
+  'sasl.login.refresh.min.period.seconds': short(
+    '60',
+    'Minimum time between refreshes of a login, in seconds.',
+    {
+      dynamic: true,
+      accepted: LOGIN,
+    },
+  ),
+  'sasl.login.refresh.window.factor': double(
+    '0.8',
+    "Fraction of a login credential's lifetime after which it is refreshed.",
+    {
+      dynamic: true,
+      accepted: LOGIN,
+    },
+  ),
+  'sasl.login.refresh.window.jitter': double(
+    '0.05',
+    'Random jitter added to the credential refresh time, as a fraction.',
+    {
+      dynamic: true,
+      accepted: LOGIN,
+    },
+  ),
+  'sasl.login.retry.backoff.max.ms': long(
+    '10000',
+    'Maximum backoff between login attempts, in milliseconds.',
+    {
+      accepted: LOGIN,
+    },
+  ),
+  'sasl.login.retry.backoff.ms': long('100', 'Initial backoff between login attempts, in milliseconds.', {
     accepted: LOGIN,
   }),
-  'sasl.login.refresh.window.factor': double('0.8', "Share of a login's life after which it is refreshed.", {
-    dynamic: true,
-    accepted: LOGIN,
-  }),
-  'sasl.login.refresh.window.jitter': double('0.05', "Random share added to the time of a login's refresh.", {
-    dynamic: true,
-    accepted: LOGIN,
-  }),
-  'sasl.login.retry.backoff.max.ms': long('10000', 'Longest wait between two tries to log in, ms.', {
-    accepted: LOGIN,
-  }),
-  'sasl.login.retry.backoff.ms': long('100', 'First wait between two tries to log in, ms.', {
-    accepted: LOGIN,
-  }),
-  'sasl.mechanism.controller.protocol': string('GSSAPI', 'SASL mechanism towards the controllers.', {
+  'sasl.mechanism.controller.protocol': string('GSSAPI', 'SASL mechanism used to connect to controllers.', {
     accepted: LOGIN,
   }),
   'sasl.mechanism.inter.broker.protocol': string('GSSAPI', 'SASL mechanism between brokers.', {
@@ -133,7 +163,7 @@ export const securityOptions = {
   'sasl.oauthbearer.assertion.claim.aud': string(null, 'Audience claim of a client assertion.', {
     accepted: LOGIN,
   }),
-  'sasl.oauthbearer.assertion.claim.exp.seconds': int('300', 'Life of a client assertion, s.', {
+  'sasl.oauthbearer.assertion.claim.exp.seconds': int('300', 'Lifetime of a client assertion, in seconds.', {
     min: 0,
     max: 86400,
     accepted: LOGIN,
@@ -141,21 +171,27 @@ export const securityOptions = {
   'sasl.oauthbearer.assertion.claim.iss': string(null, 'Issuer claim of a client assertion.', {
     accepted: LOGIN,
   }),
-  'sasl.oauthbearer.assertion.claim.jti.include': boolean('false', 'Gives a client assertion an id claim.', {
-    accepted: LOGIN,
-  }),
+  'sasl.oauthbearer.assertion.claim.jti.include': boolean(
+    'false',
+    'Includes a jti claim in the client assertion.',
+    {
+      accepted: LOGIN,
+    },
+  ),
   'sasl.oauthbearer.assertion.claim.nbf.seconds': int(
     '60',
-    'How far before now a client assertion is valid from, s.',
+    'Number of seconds in the past from which a client assertion is valid.',
     { min: 0, max: 3600, accepted: LOGIN },
   ),
   'sasl.oauthbearer.assertion.claim.sub': string(null, 'Subject claim of a client assertion.', {
     accepted: LOGIN,
   }),
-  'sasl.oauthbearer.assertion.file': string(null, 'File of a ready client assertion.', { accepted: LOGIN }),
+  'sasl.oauthbearer.assertion.file': string(null, 'File that contains a pre-generated client assertion.', {
+    accepted: LOGIN,
+  }),
   'sasl.oauthbearer.assertion.private.key.file': string(
     null,
-    'File of the key that signs client assertions.',
+    'Path of the key that signs client assertions.',
     { accepted: LOGIN },
   ),
   'sasl.oauthbearer.assertion.private.key.passphrase': password(
@@ -176,40 +212,60 @@ export const securityOptions = {
     'Client secret for the token endpoint.',
     { accepted: LOGIN },
   ),
-  'sasl.oauthbearer.clock.skew.seconds': int('30', 'Clock difference allowed when a token is checked, s.'),
-  'sasl.oauthbearer.expected.audience': list('', 'Audiences a token may be meant for.'),
-  'sasl.oauthbearer.expected.issuer': string(null, 'Issuer a token must come from.'),
-  'sasl.oauthbearer.expected.scope': list('', 'Scopes a token must have, all of them.', { own: true }),
-  'sasl.oauthbearer.jwks.endpoint.refresh.ms': long('3600000', 'Time between two reads of the key set, ms.'),
+  'sasl.oauthbearer.clock.skew.seconds': int(
+    '30',
+    'Clock skew allowed when validating an OAuth token, in seconds.',
+  ),
+  'sasl.oauthbearer.expected.audience': list(
+    '',
+    'Accepted values of the audience (aud) claim in OAuth tokens.',
+  ),
+  'sasl.oauthbearer.expected.issuer': string(
+    null,
+    'Required value of the issuer (iss) claim in OAuth tokens.',
+  ),
+  'sasl.oauthbearer.expected.scope': list(
+    '',
+    'Scopes that an OAuth token must contain. All of them are required.',
+    { own: true },
+  ),
+  'sasl.oauthbearer.jwks.endpoint.refresh.ms': long(
+    '3600000',
+    'Interval between refreshes of the JSON Web Key Set (JWKS), in milliseconds.',
+  ),
   'sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms': long(
     '10000',
-    'Longest wait between two tries to read the key set, ms.',
+    'Maximum backoff between attempts to fetch the JWKS, in milliseconds.',
   ),
   'sasl.oauthbearer.jwks.endpoint.retry.backoff.ms': long(
     '100',
-    'First wait between two tries to read the key set, ms.',
+    'Initial backoff between attempts to fetch the JWKS, in milliseconds.',
   ),
   'sasl.oauthbearer.jwks.endpoint.url': string(
     null,
-    'Address of the key set that tokens are checked with: file or https, or http on this machine.',
+    'URL of the JSON Web Key Set (JWKS) used to verify OAuth tokens: https, a local file, or http on localhost.',
     { check: keySetUrl },
   ),
   'sasl.oauthbearer.jwt.retriever.class': className(
     'org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever',
-    'Class that fetches tokens.',
+    'Java class that fetches tokens.',
     { accepted: JVM },
   ),
   'sasl.oauthbearer.jwt.validator.class': className(
     'org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator',
-    'Class that checks tokens.',
+    'Java class that checks tokens.',
     { accepted: JVM },
   ),
-  'sasl.oauthbearer.scope': string(null, 'Scope asked of the token endpoint.', { accepted: LOGIN }),
+  'sasl.oauthbearer.scope': string(null, 'Scope requested from the OAuth token endpoint.', {
+    accepted: LOGIN,
+  }),
   'sasl.oauthbearer.scope.claim.name': string('scope', 'Name of the scope claim.'),
   'sasl.oauthbearer.sub.claim.name': string('sub', 'Name of the subject claim.'),
   'sasl.oauthbearer.token.endpoint.url': string(null, 'Address of the token endpoint.', { accepted: LOGIN }),
-  'sasl.server.callback.handler.class': className(null, 'Class of SASL server callbacks.', { accepted: JVM }),
-  'sasl.server.max.receive.size': int('524288', 'Largest SASL token a client may send, bytes.', {
+  'sasl.server.callback.handler.class': className(null, 'Java class for SASL server callbacks.', {
+    accepted: JVM,
+  }),
+  'sasl.server.max.receive.size': int('524288', 'Maximum size of a SASL token a client may send, in bytes.', {
     accepted: LOGIN_SIZE,
   }),
   'ssl.allow.dn.changes': boolean('false', 'Lets a new key store have another distinguished name.', {
@@ -218,17 +274,21 @@ export const securityOptions = {
   'ssl.allow.san.changes': boolean('false', 'Lets a new key store drop alternative names.', {
     accepted: TLS,
   }),
-  'ssl.cipher.suites': list('', 'Cipher suites of TLS; empty for all that are built in.', {}),
-  'ssl.client.auth': string('none', 'Whether clients must, may or need not show a certificate.', {
-    oneOf: ['required', 'requested', 'none'],
-  }),
-  'ssl.enabled.protocols': list('TLSv1.2,TLSv1.3', 'TLS versions that are spoken.', {}),
+  'ssl.cipher.suites': list('', 'The enabled TLS cipher suites. Empty enables the built-in defaults.', {}),
+  'ssl.client.auth': string(
+    'none',
+    'Whether a TLS client certificate is required, requested (optional) or not used.',
+    {
+      oneOf: ['required', 'requested', 'none'],
+    },
+  ),
+  'ssl.enabled.protocols': list('TLSv1.2,TLSv1.3', 'The enabled TLS versions.', {}),
   'ssl.endpoint.identification.algorithm': string(
     'https',
-    "How a server's name is checked against its certificate; empty for not at all.",
+    "Algorithm that verifies a server's host name against its certificate. Empty disables verification.",
     { dynamic: true, accepted: TLS },
   ),
-  'ssl.engine.factory.class': className(null, 'Class that makes TLS engines.', {
+  'ssl.engine.factory.class': className(null, 'Java class that creates TLS engines.', {
     dynamic: true,
     accepted: JVM,
   }),
@@ -239,11 +299,14 @@ export const securityOptions = {
   }),
   'ssl.keystore.certificate.chain': password(null, 'Certificate chain in PEM.', { dynamic: true }),
   'ssl.keystore.key': password(null, 'Private key in PEM.', { dynamic: true }),
-  'ssl.keystore.location': string(null, 'File of the key store.', { dynamic: true }),
+  'ssl.keystore.location': string(null, 'Path of the key store.', { dynamic: true }),
   'ssl.keystore.password': password(null, 'Password of the key store.', { dynamic: true }),
   'ssl.keystore.type': string('JKS', 'Format of the key store.', { dynamic: true, accepted: STORE }),
-  'ssl.principal.mapping.rules': string('DEFAULT', 'Rules that map certificate names to short names.'),
-  'ssl.protocol': string('TLSv1.3', 'TLS version that contexts are made with.', {
+  'ssl.principal.mapping.rules': string(
+    'DEFAULT',
+    "Rules that map a client certificate's distinguished name to a user name.",
+  ),
+  'ssl.protocol': string('TLSv1.3', 'TLS version used to create the SSL context.', {
     dynamic: true,
     accepted: TLS,
   }),
@@ -256,7 +319,7 @@ export const securityOptions = {
   'ssl.truststore.certificates': password(null, 'Trusted certificates in PEM.', {
     dynamic: true,
   }),
-  'ssl.truststore.location': string(null, 'File of the trust store.', { dynamic: true }),
+  'ssl.truststore.location': string(null, 'Path of the trust store.', { dynamic: true }),
   'ssl.truststore.password': password(null, 'Password of the trust store.', { dynamic: true, accepted: TLS }),
   'ssl.truststore.type': string('JKS', 'Format of the trust store.', { dynamic: true, accepted: STORE }),
 }

@@ -75,7 +75,7 @@ export function topicConfigOf(
   const value = <Name extends TopicOptionName>(name: Name): OptionValues<typeof topicOptions>[Name] => {
     const { value: text } = explainTopicOption(name, overrides, options, dynamic)
     const parsed = parseOption(name, topicOptions[name], text ?? '')
-    assert('value' in parsed, `${name} was checked when it was set`)
+    assert('value' in parsed, `stored topic config ${name} must be valid`)
     return parsed.value as OptionValues<typeof topicOptions>[Name]
   }
   return {

@@ -6,7 +6,7 @@ import { DURABILITY, LEVEL, RAFT, REMOTE } from './reasons.ts'
 export const topicOptions = {
   'cleanup.policy': list(
     'delete',
-    'What becomes of old segments: delete drops them by age or size, compact keeps the last record of each key, both together do both, and an empty list keeps everything.',
+    'How old data is removed: delete removes segments by age or size, and compact keeps the latest record for each key. You can list both. An empty list keeps all data.',
     {
       oneOf: ['compact', 'delete'],
       dynamic: true,
@@ -25,7 +25,7 @@ export const topicOptions = {
   }),
   'compression.type': string(
     'producer',
-    'Codec of the stored batches; producer keeps each batch as it came.',
+    "Compression codec of stored batches. The value producer keeps the producer's codec.",
     { oneOf: ['uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer'], dynamic: true },
   ),
   'compression.zstd.level': int('3', 'zstd level of batches the broker compresses.', {
@@ -35,27 +35,27 @@ export const topicOptions = {
   }),
   'delete.retention.ms': long(
     '86400000',
-    'How long a compacted topic keeps a tombstone after the key was cleaned, ms.',
+    'Time that a compacted topic retains a tombstone after compacting it, in milliseconds.',
     { min: 0, dynamic: true },
   ),
   'file.delete.delay.ms': long(
     '60000',
-    'Time between taking a segment out of the log and deleting its files, ms.',
+    'Delay between removing a segment from the log and deleting its files, in milliseconds.',
     { min: 0, dynamic: true },
   ),
-  'flush.messages': long('9223372036854775807', 'Records after which the log is flushed to disk.', {
+  'flush.messages': long('9223372036854775807', 'Number of records after which the log is flushed to disk.', {
     min: 1,
     dynamic: true,
     accepted: DURABILITY,
   }),
-  'flush.ms': long('9223372036854775807', 'Time after which the log is flushed to disk, ms.', {
+  'flush.ms': long('9223372036854775807', 'Time after which the log is flushed to disk, in milliseconds.', {
     min: 0,
     dynamic: true,
     accepted: DURABILITY,
   }),
   'follower.replication.throttled.replicas': list(
     '',
-    'Partition:broker pairs of followers that follower.replication.throttled.rate holds back while they are not in sync, or *.',
+    'Followers to which follower.replication.throttled.rate applies while they are out of sync, as a list of partition:broker, or * for all.',
     { check: throttledReplicas, dynamic: true },
   ),
   'index.interval.bytes': int('4096', 'Bytes of records between two entries of the offset index.', {
@@ -64,7 +64,7 @@ export const topicOptions = {
   }),
   'leader.replication.throttled.replicas': list(
     '',
-    'Partition:broker pairs of leaders that leader.replication.throttled.rate holds back towards followers not in sync, or *.',
+    'Leaders to which leader.replication.throttled.rate applies, as a list of partition:broker, or * for all.',
     { check: throttledReplicas, dynamic: true },
   ),
   'local.retention.bytes': long(
@@ -72,48 +72,60 @@ export const topicOptions = {
     'Bytes kept on local disk of a tiered topic; -2 means retention.bytes.',
     { min: -2, dynamic: true, accepted: REMOTE },
   ),
-  'local.retention.ms': long('-2', 'Age kept on local disk of a tiered topic, ms; -2 means retention.ms.', {
-    min: -2,
-    dynamic: true,
-    accepted: REMOTE,
-  }),
-  'max.compaction.lag.ms': long('9223372036854775807', 'Longest time a record may wait for compaction, ms.', {
-    min: 1,
-    dynamic: true,
-  }),
-  'max.message.bytes': int('1048588', 'Largest record batch the topic takes, after compression, bytes.', {
+  'local.retention.ms': long(
+    '-2',
+    'Local retention time of a tiered topic, in milliseconds. -2 means retention.ms.',
+    {
+      min: -2,
+      dynamic: true,
+      accepted: REMOTE,
+    },
+  ),
+  'max.compaction.lag.ms': long(
+    '9223372036854775807',
+    'Maximum time a record may wait for compaction, in milliseconds.',
+    {
+      min: 1,
+      dynamic: true,
+    },
+  ),
+  'max.message.bytes': int('1048588', 'Maximum size of a record batch after compression, in bytes.', {
     min: 0,
     dynamic: true,
   }),
   'message.timestamp.after.max.ms': long(
     '3600000',
-    "How far a record's own timestamp may lie ahead of the broker's clock, ms; CreateTime only.",
+    "Maximum time that a record's timestamp may be ahead of the broker's clock, in milliseconds. Applies only to CreateTime.",
     { min: 0, dynamic: true },
   ),
   'message.timestamp.before.max.ms': long(
     '9223372036854775807',
-    "How far a record's own timestamp may lie behind the broker's clock, ms; CreateTime only.",
+    "Maximum time that a record's timestamp may be behind the broker's clock, in milliseconds. Applies only to CreateTime.",
     { min: 0, dynamic: true },
   ),
   'message.timestamp.type': string(
     'CreateTime',
-    "Whose clock stamps a record: CreateTime the producer's, LogAppendTime the broker's.",
+    "The source of record timestamps: the producer's clock (CreateTime) or the broker's clock (LogAppendTime).",
     { oneOf: ['CreateTime', 'LogAppendTime'], dynamic: true },
   ),
   'min.cleanable.dirty.ratio': double(
     '0.5',
-    'Share of a compacted log that must be uncleaned before it is cleaned again.',
+    'Fraction of a compacted log that must be uncompacted before compaction runs again.',
     { min: 0, max: 1, dynamic: true },
   ),
-  'min.compaction.lag.ms': long('0', 'Shortest time a record stays uncompacted, ms.', {
+  'min.compaction.lag.ms': long('0', 'Minimum time a record stays uncompacted, in milliseconds.', {
     min: 0,
     dynamic: true,
   }),
-  'min.insync.replicas': int('1', 'In-sync replicas that must exist for a write with acks=all to be taken.', {
-    min: 1,
-    dynamic: true,
-  }),
-  preallocate: boolean('false', "Whether a new segment's file is allocated in full.", {
+  'min.insync.replicas': int(
+    '1',
+    'Minimum number of in-sync replicas required to accept a write with acks=all.',
+    {
+      min: 1,
+      dynamic: true,
+    },
+  ),
+  preallocate: boolean('false', 'Preallocates the file of each new segment.', {
     dynamic: true,
   }),
   'remote.log.copy.disable': boolean('false', 'Stops copying segments to the remote tier.', {
@@ -122,7 +134,7 @@ export const topicOptions = {
   }),
   'remote.log.delete.on.disable': boolean(
     'false',
-    "Deletes the remote tier's segments when tiering is switched off.",
+    'Deletes remote segments when tiered storage is disabled for the topic.',
     { dynamic: true, accepted: REMOTE },
   ),
   'remote.storage.enable': boolean('false', 'Keeps older segments on a remote tier.', {
@@ -130,55 +142,70 @@ export const topicOptions = {
     dynamic: true,
     accepted: REMOTE,
   }),
-  'retention.bytes': long('-1', 'Bytes a partition keeps before its oldest segments go; -1 for no bound.', {
-    dynamic: true,
-  }),
-  'retention.ms': long('604800000', 'Age at which a segment goes, ms; -1 for never.', {
-    min: -1,
-    dynamic: true,
-  }),
-  'segment.bytes': int('1073741824', 'Largest size of one segment file, bytes.', {
+  'retention.bytes': long(
+    '-1',
+    'Maximum size of a partition before its oldest segments are deleted, in bytes. -1 means no limit.',
+    {
+      dynamic: true,
+    },
+  ),
+  'retention.ms': long(
+    '604800000',
+    'Age after which a segment is deleted, in milliseconds. -1 means no limit.',
+    {
+      min: -1,
+      dynamic: true,
+    },
+  ),
+  'segment.bytes': int('1073741824', 'Maximum size of one segment file, in bytes.', {
     min: 1048576,
     dynamic: true,
   }),
-  'segment.index.bytes': int('10485760', 'Largest size of one index file, bytes.', { min: 4, dynamic: true }),
-  'segment.jitter.ms': long(
-    '0',
-    'Random time taken off segment.ms so that segments do not roll all at once, ms.',
-    { min: 0, dynamic: true },
-  ),
-  'segment.ms': long('604800000', 'Age at which the active segment is rolled even when it is not full, ms.', {
-    min: 1,
+  'segment.index.bytes': int('10485760', 'Maximum size of one index file, in bytes.', {
+    min: 4,
     dynamic: true,
   }),
+  'segment.jitter.ms': long(
+    '0',
+    'Maximum random jitter subtracted from segment.ms, in milliseconds, so that segments do not all roll at once.',
+    { min: 0, dynamic: true },
+  ),
+  'segment.ms': long(
+    '604800000',
+    'Age at which the active segment is rolled even when it is not full, in milliseconds.',
+    {
+      min: 1,
+      dynamic: true,
+    },
+  ),
   'unclean.leader.election.enable': boolean(
     'false',
-    'Lets a replica that may miss acknowledged records lead when no other can.',
+    'Allows an out-of-sync replica to become leader as a last resort, which can lose data.',
     { dynamic: true, accepted: RAFT },
   ),
   'counter.enable': boolean(
     'false',
-    'Adds each record to a counter, named by its key, in the namespace that has the name of the topic.',
+    "Treats each record as a counter increment. The record's key names the counter, and the topic name is the counter namespace.",
     { dynamic: true, own: true },
   ),
   'delayed.target': string(
     '',
-    'Makes the topic a waiting room: each record is delivered to this topic when its headers deliver-at or deliver-after say.',
+    'Makes this topic a delay topic. Each record is delivered to the named target topic at the time in its deliver-at or deliver-after header.',
     { dynamic: true, own: true },
   ),
   'fence.enable': boolean(
     'false',
-    'Refuses records whose headers fence.lock and fence.token name a holder of a lock who has lost it.',
+    'Rejects records whose fence.lock and fence.token headers carry a stale fencing token for a distributed lock.',
     { dynamic: true, own: true },
   ),
   'fence.required': boolean(
     'false',
-    'Does what fence.enable does, and refuses records without these headers too.',
+    'Like fence.enable, and also rejects records without the fence.lock and fence.token headers.',
     { dynamic: true, own: true },
   ),
   durability: string(
     'fsync',
-    'When a write is acknowledged: fsync once it is on disk, cached once the operating system has it.',
+    "When a write is acknowledged: after it is synced to disk (fsync), or once it is in the operating system's page cache (cached).",
     { oneOf: ['fsync', 'cached'], dynamic: true, own: true },
   ),
 }
