@@ -33,35 +33,50 @@ describe('the descriptors of Envoy’s ratelimit service', () => {
     expect(read(all, login, vip, guests, guest)).toMatchObject({
       rules: [
         { name: 'user', limit: 10 },
-        { name: 'user_path_login', limit: 2, instead_of: ['user'] },
-        { name: 'user_vip', limit: 1_000_000_000, window: '1s', instead_of: ['user'] },
-        { name: 'user_guest_', limit: 2, instead_of: ['user'] },
-        { name: 'user_guest-1', limit: 20, instead_of: ['user', 'user_guest_'] },
+        { name: 'user_path_login', limit: 2, replaces: ['user'] },
+        { name: 'user_vip', limit: 1_000_000_000, window: '1s', replaces: ['user'] },
+        { name: 'user_guest_', limit: 2, replaces: ['user'] },
+        { name: 'user_guest-1', limit: 20, replaces: ['user', 'user_guest_'] },
       ],
       problems: [],
     })
     expect(read({ ...vip, value: 'other' })).toMatchObject({ rules: [], problems: [] })
     expect(read(all, all)).toMatchObject({
       rules: [],
-      problems: ['user: it is the same as user', 'user: it is the same as user'],
+      problems: ['user: duplicate of descriptor user', 'user: duplicate of descriptor user'],
     })
   })
 
   it.each([
-    [{ key: 'a', rate_limit: minute(0) }, 'a: limit must be a whole number from 1'],
-    [{ key: 'a', rate_limit: { unit: 'blink', requests_per_unit: 1 } }, 'a: its unit must be one of second'],
-    [{ key: 'a', rate_limit: { ...minute(1), replaces: [] } }, 'a: there is nothing here like replaces'],
-    [{ key: 'a', share_threshold: true, rate_limit: minute(1) }, 'a: there is nothing here like share_thr'],
-    [{ key: 'a', descriptors: [{ key: 'a', rate_limit: minute(1) }] }, 'a, a: it has a key twice'],
-    [{ key: '__proto__', rate_limit: minute(1) }, '__proto__: match must be an object of 1 to 16 texts'],
-    [{ value: 'a' }, 'the top: there is a descriptor without a key'],
-    [7, 'the top: there is a descriptor without a key'],
+    [{ key: 'a', rate_limit: minute(0) }, 'a: limit must be an integer from 1'],
+    [
+      { key: 'a', rate_limit: { unit: 'blink', requests_per_unit: 1 } },
+      'a: rate_limit.unit must be one of second',
+    ],
+    [
+      { key: 'a', rate_limit: { ...minute(1), replaces: [] } },
+      'a: the rate_limit field replaces is not supported',
+    ],
+    [
+      { key: 'a', share_threshold: true, rate_limit: minute(1) },
+      'a: the descriptor field share_threshold is not',
+    ],
+    [
+      { key: 'a', descriptors: [{ key: 'a', rate_limit: minute(1) }] },
+      'a, a: a nested descriptor repeats the key',
+    ],
+    [
+      { key: '__proto__', rate_limit: minute(1) },
+      '__proto__: match must be an object with 1 to 16 string values',
+    ],
+    [{ value: 'a' }, 'top level: a descriptor has no key'],
+    [7, 'top level: a descriptor has no key'],
   ])('name what has no like here: %j', (descriptor, problem) => {
     expect(read(descriptor)).toMatchObject({ rules: [], problems: [expect.stringContaining(problem)] })
   })
 
   it('are in a domain', () => {
     for (const none of [null, [], 'text', { domain: 'a' }, { descriptors: [] }])
-      expect(envoyLimits(none)).toBe('it has no domain with descriptors')
+      expect(envoyLimits(none)).toBe('the file must contain a domain and a list of descriptors')
   })
 })

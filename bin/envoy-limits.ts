@@ -43,7 +43,7 @@ const DEPTH_MAX = 16
 /** Reads a configuration, as parsed YAML. A text says why it is none. */
 export function envoyLimits(parsed: unknown): EnvoyLimits | string {
   if (!isFields(parsed) || typeof parsed['domain'] !== 'string' || !Array.isArray(parsed['descriptors']))
-    return 'it has no domain with descriptors'
+    return 'the file must contain a domain and a list of descriptors'
   const problems: string[] = []
   const found: Found[] = []
   collect(parsed['descriptors'], { place: '', match: {} }, found, problems)
@@ -53,7 +53,7 @@ export function envoyLimits(parsed: unknown): EnvoyLimits | string {
     const others = found.filter((other) => other !== one && covers(other, one))
     const same = others.find((other) => covers(one, other))
     const isNeedless = one.rate['unlimited'] === true && others.length === 0
-    const problem = same === undefined ? rateProblem(one.rate) : `it is the same as ${same.place}`
+    const problem = same === undefined ? rateProblem(one.rate) : `duplicate of descriptor ${same.place}`
     const rule =
       problem ??
       (isNeedless
@@ -77,9 +77,9 @@ function collect(
   problems: string[],
 ): void {
   for (const node of nodes) {
-    const within = above.place === '' ? 'the top' : above.place
+    const within = above.place === '' ? 'top level' : above.place
     if (!isFields(node) || typeof node['key'] !== 'string') {
-      problems.push(`${within}: there is a descriptor without a key`)
+      problems.push(`${within}: a descriptor has no key`)
       continue
     }
     const { key, value, rate_limit: rate, descriptors = [], shadow_mode: shadow } = node
@@ -90,10 +90,11 @@ function collect(
       ...above.match,
       [String(key)]: value === undefined || value === null ? '*' : String(value),
     }
-    if (unknown !== undefined) problems.push(`${place}: there is nothing here like ${unknown}`)
-    else if (Object.hasOwn(above.match, String(key))) problems.push(`${place}: it has a key twice`)
+    if (unknown !== undefined) problems.push(`${place}: the descriptor field ${unknown} is not supported`)
+    else if (Object.hasOwn(above.match, String(key)))
+      problems.push(`${place}: a nested descriptor repeats the key of a parent descriptor`)
     else if (!Array.isArray(descriptors) || Object.keys(match).length > DEPTH_MAX)
-      problems.push(`${place}: its descriptors are no list, or lie too deep`)
+      problems.push(`${place}: descriptors must be a list, nested at most ${DEPTH_MAX} levels deep`)
     else {
       if (isFields(rate)) found.push({ place, match, isShadow: shadow === true, rate })
       collect(descriptors, { place, match }, found, problems)
@@ -103,9 +104,9 @@ function collect(
 
 function rateProblem(rate: Fields): string | null {
   const unknown = Object.keys(rate).find((name) => !RATE_FIELDS.has(name))
-  if (unknown !== undefined) return `there is nothing here like ${unknown}`
+  if (unknown !== undefined) return `the rate_limit field ${unknown} is not supported`
   if (rate['unlimited'] === true || windowOf(rate) !== undefined) return null
-  return `its unit must be one of ${[...WINDOWS.keys()].join(', ')}`
+  return `rate_limit.unit must be one of ${[...WINDOWS.keys()].join(', ')}`
 }
 
 /** Whether one counts all descriptors that the other does. Of two such Envoy asks the other alone, which fits better. */
@@ -128,7 +129,7 @@ function ruleOf({ match, isShadow, rate }: Found, name: string, others: readonly
     limit: isUnlimited ? AMOUNT_MAX : rate['requests_per_unit'],
     window: isUnlimited ? '1s' : windowOf(rate),
     match,
-    ...(others.length === 0 ? {} : { instead_of: others }),
+    ...(others.length === 0 ? {} : { replaces: others }),
     ...(isShadow ? { shadow: true } : {}),
   })
 }

@@ -10,7 +10,7 @@ export type AmountOptions = Partial<LimitDefinition>
 /** All options that describe a limit. */
 export interface RuleOptions extends AmountOptions {
   readonly match?: Readonly<Record<string, string>>
-  readonly insteadOf?: readonly string[]
+  readonly replaces?: readonly string[]
   readonly share?: Readonly<Record<string, number>>
   readonly shadow?: boolean
   readonly events?: string
@@ -22,49 +22,61 @@ export interface RuleOptions extends AmountOptions {
 /** Adds the options that say how much a limit lets pass. */
 export function withAmountOptions(command: Command): Command {
   return command
-    .option('--limit <number>', 'the most that may be used in a window, or at once', parseWhole)
-    .option('--window <length>', 'such as 10s, 1m or 1d; for fixed_window also day, week, month or year')
-    .addOption(new Option('--algorithm <name>', 'token_bucket if not said').choices(ALGORITHMS))
-    .option('--burst <number>', 'the most that a token_bucket or gcra lets pass at once', parseWhole)
-    .option('--zone <name>', 'the time zone of a window such as day: Europe/Berlin')
-    .option('--parts <number>', 'the number of parts of a sliding_counter', parseWhole)
-    .option('--rounding <way>', 'of a sliding_counter: interpolate or conservative')
-    .option('--keys <number>', 'the most keys whose use is kept', parseWhole)
+    .option(
+      '--limit <number>',
+      'units allowed per window, or concurrent requests for concurrency',
+      parseWhole,
+    )
+    .option(
+      '--window <duration>',
+      'window, such as 10s or 1d; for fixed_window also day, week, month or year',
+    )
+    .addOption(
+      new Option('--algorithm <name>', 'rate limiting algorithm (default: token_bucket)').choices(ALGORITHMS),
+    )
+    .option(
+      '--burst <number>',
+      'maximum burst (default: --limit for token_bucket, 1 for leaky_bucket and gcra)',
+      parseWhole,
+    )
+    .option('--zone <name>', 'time zone of a calendar window, such as Europe/Berlin (default: UTC)')
+    .option(
+      '--parts <count>',
+      'number of sub-windows in a sliding_window or sliding_counter (default: 60)',
+      parseWhole,
+    )
+    .option('--rounding <mode>', 'how to count the oldest sub-window: interpolate (default) or conservative')
+    .option('--keys <count>', 'maximum number of keys to track (default: 100000)', parseWhole)
 }
 
 /** Adds all options that describe a limit. */
 export function withRuleOptions(command: Command): Command {
   return withAmountOptions(command)
-    .option('--lease <length>', 'of concurrency: when a place is free again though nobody gave it back')
-    .option('--match <name=pattern>', 'a descriptor that it counts, * for any text; repeatable', collectPair)
-    .option('--instead-of <name...>', 'limits that do not count what this one counts')
+    .option('--lease <duration>', 'time after which an unreleased concurrency slot is freed')
     .option(
-      '--share <priority=share>',
-      'how much a priority can use up, from 0 to 1; repeatable',
+      '--match <name=pattern>',
+      'apply the limit to descriptors with this attribute; * is a wildcard; repeatable',
+      collectPair,
+    )
+    .option('--replaces <name...>', 'other limits to skip when this limit matches a descriptor')
+    .option(
+      '--share <priority=fraction>',
+      'fraction of the limit (0 to 1) that a priority may use; repeatable',
       collectShare,
     )
-    .option('--shadow', 'refuse nobody, and count whom it would have refused')
-    .option('--events <topic>', 'the topic that is told whom it refuses, or nearly')
-    .option('--on-error <answer>', 'the answer where the limiter can’t be asked: allow or deny')
-    .addOption(new Option('--mode <name>', 'who decides: strict if not said').choices(MODES))
-    .option('--sync <length>', 'of leased and eventual: how soon brokers tell of what they let pass')
+    .option('--shadow', 'shadow mode: allow every request, but count those over the limit')
+    .option('--events <topic>', 'topic that receives a record when a key is rejected or near the limit')
+    .option('--on-error <policy>', 'result when the rate limiter is unavailable: allow (default) or deny')
+    .addOption(new Option('--mode <name>', 'consistency mode in a cluster (default: strict)').choices(MODES))
+    .option('--sync <duration>', 'how often brokers report usage in leased or eventual mode (default: 100ms)')
 }
 
 /** The limit that options describe. Throws CliError that says what is wrong with it. */
 export function ruleOf(name: string, options: RuleOptions): Rule {
   const { algorithm, limit, window, burst, zone, parts, rounding, keys, lease } = options
-  const {
-    match,
-    insteadOf: instead_of,
-    share: shares,
-    shadow,
-    events,
-    onError: on_error,
-    mode,
-    sync,
-  } = options
+  const { match, replaces, share: shares, shadow, events, onError: on_error, mode, sync } = options
   const amount = { algorithm, limit, window, burst, zone, parts, rounding, keys, lease }
-  const given = Object.entries({ ...amount, match, instead_of, shares, shadow, events, on_error, mode, sync })
+  const given = Object.entries({ ...amount, match, replaces, shares, shadow, events, on_error, mode, sync })
   const rule = readRule(name, Object.fromEntries(given.filter(([, value]) => value !== undefined)))
   if (typeof rule === 'string') throw new CliError(rule, EXIT_USAGE)
   return rule
@@ -73,6 +85,6 @@ export function ruleOf(name: string, options: RuleOptions): Rule {
 function collectShare(text: string, before: Record<string, number> = {}): Record<string, number> {
   const [[priority, share]] = Object.entries(collectPair(text)) as [[string, string]]
   if (!/^(0|1|0?\.\d+)$/.test(share))
-    throw new InvalidArgumentError('it must be a number from 0 to 1 behind the priority: low=0.5.')
+    throw new InvalidArgumentError('expected PRIORITY=FRACTION with a fraction from 0 to 1, such as low=0.5.')
   return { ...before, [priority]: Number(share) }
 }

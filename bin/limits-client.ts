@@ -18,7 +18,7 @@ export interface CheckAnswer {
   readonly remaining: number | null
   /** null: it will never be allowed. */
   readonly retry_after_ms: number | null
-  readonly refused_by?: readonly string[]
+  readonly rejected_by?: readonly string[]
   readonly lease?: string
   /** The reason for which the limiter could not be asked; the members above but `allowed` are missing then. */
   readonly error?: string
@@ -26,7 +26,7 @@ export interface CheckAnswer {
 
 /** The keys that had most of a limit, as a broker shows them. */
 interface ShownTop {
-  readonly over_ms: number
+  readonly period_ms: number
   readonly keys: readonly (KeyUse & { readonly key: string })[]
 }
 
@@ -46,9 +46,9 @@ export class LimitsClient {
   }
 
   /** Makes a limit, or puts this one in the place of the one with its name. Returns which. */
-  async set({ name, ...fields }: Rule): Promise<'made' | 'changed'> {
+  async set({ name, ...fields }: Rule): Promise<'created' | 'replaced'> {
     const { status } = await this.#ask('PUT', `limits/${name}`, fields)
-    return status === 201 ? 'made' : 'changed'
+    return status === 201 ? 'created' : 'replaced'
   }
 
   async list(): Promise<readonly ShownLimit[]> {
@@ -99,7 +99,7 @@ export class LimitsClient {
 
   /** The names that come near the one that is not there. */
   async #advice(detail: string): Promise<string> {
-    const [, name] = /^there is no limit (\S+)$/.exec(detail) ?? []
+    const [, name] = /^limit (\S+) does not exist$/.exec(detail) ?? []
     if (name === undefined) return ''
     const near = nearestNames(
       name,
@@ -112,7 +112,7 @@ export class LimitsClient {
 /** A name that can stand in a path. */
 function checked(name: string): string {
   if (isName(name)) return name
-  throw new CliError(`the name of a limit must ${NAME_FORM}`, EXIT_USAGE)
+  throw new CliError(`invalid limit name '${name}': the name must ${NAME_FORM}`, EXIT_USAGE)
 }
 
 /** The fields of a limit as a reader sees them: `limit 3`, `match user=*`. */

@@ -6,60 +6,66 @@ import { isName, isText, NAME_FORM } from './extensions/rate-limiter/rule.ts'
 import { type CheckAnswer, LimitConnection } from './limit-connection.ts'
 import { costOf } from './limiter.ts'
 
-/** The options of a limiter that asks a broker. */
+/** Options for `connectLimiter`. */
 export interface ConnectedLimiterOptions {
   /**
-   * Where a broker serves HTTP, such as `http://127.0.0.1:9644` or `https://USER:PASSWORD@broker.example:9644`; of several the next is asked
-   * where one does not answer.
+   * The HTTP URL of a broker, such as `http://127.0.0.1:9644` or `https://USER:PASSWORD@broker.example:9644`.
+   * With several URLs, the client fails over to the next one when a broker does not respond.
    */
   readonly url: string | readonly string[]
-  /** The authorities of the brokers' certificates, as PEM; those that Node knows if not said. */
+  /** CA certificates in PEM format. Default: Node's trusted CAs. */
   readonly ca?: string | Buffer
-  /** A token or an API key, instead of a user and its password. */
+  /** A bearer token or API key, as an alternative to a user name and password in the URL. */
   readonly token?: string
-  /** The limit, which was made there. */
+  /** The name of an existing limit on the broker. */
   readonly name: string
-  /** The domain of the limit, if it has one. */
+  /** The domain of the limit. Default: `default`. */
   readonly domain?: string
-  /** How long the broker may take for an answer, ms; 1000 if not said. */
+  /** The request timeout in milliseconds. Default: 1000. */
   readonly timeoutMs?: number
-  /** The answer to checks where the broker gives none; `allow` if not said. */
+  /** The result of a check when no broker responds. Default: `allow`. */
   readonly onError?: 'allow' | 'deny'
 }
 
-/** The answer to a check of a limiter that asks a broker. */
-export interface ConnectedVerdict extends Verdict {
-  /** The reason for which the limit could not be asked: `allowed` is what `onError` or the limit says about that. */
+/** The result of a rate limit check on a broker. */
+export interface ConnectedLimitResult extends Verdict {
+  /** Why the check could not be evaluated. If set, `allowed` comes from `onError` or from the `on_error` of the limit. */
   readonly error?: string
 }
 
 /** The lease of who may pass since the limiter could not be asked. */
 const NO_LEASE = 'none'
 
-/** A limit that a broker keeps, for all programs that ask it. Keys are texts of at most 256 characters; costs are whole numbers. */
+/**
+ * A client for a rate limit that is stored on a broker and shared by all processes that use it.
+ * Keys are strings of at most 256 characters, and costs are integers.
+ */
 export class ConnectedLimiter {
   readonly #connection: LimitConnection
   readonly #name: string
   readonly #isOpenOnError: boolean
 
   constructor(connection: LimitConnection, name: string, isOpenOnError: boolean) {
-    if (!isName(name)) throw new OptionsError([`the name of a limit must ${NAME_FORM}`])
+    if (!isName(name)) throw new OptionsError([`invalid limit name '${name}': the name must ${NAME_FORM}`])
     this.#connection = connection
     this.#name = name
     this.#isOpenOnError = isOpenOnError
   }
 
-  /** Another limit of the same domain, by the same connections, which are closed together. */
+  /** Returns a client for another limit in the same domain. Both share connections, so `close` closes both. */
   named(name: string): ConnectedLimiter {
     return new ConnectedLimiter(this.#connection, name, this.#isOpenOnError)
   }
 
-  /** Uses `cost` of what a key has left, if there is so much. A cost of 0 only looks. Rejects where there is no such limit. */
-  check(key: string, cost = 1): Promise<ConnectedVerdict> {
+  /**
+   * Consumes `cost` units if the key has enough quota. A cost of 0 reads the quota without using it.
+   * The promise rejects if the limit does not exist.
+   */
+  check(key: string, cost = 1): Promise<ConnectedLimitResult> {
     return this.#check(key, cost, this.#verdictOf)
   }
 
-  /** Takes a place in a limit of `concurrency`. Resolves to the lease to give it back by; null: all are taken. */
+  /** Takes a slot in a `concurrency` limit. Resolves to the lease for `release`, or null if no slot is free. */
   acquire(key: string): Promise<string | null> {
     return this.#check(key, 1, (answer) => {
       if (!this.#verdictOf(answer).allowed) return null
@@ -69,32 +75,32 @@ export class ConnectedLimiter {
 
   /* All that follow resolve to false where the limiter could not be asked, and reject where there is no such limit. */
 
-  /** Gives back a place. */
+  /** Frees a slot. Resolves to false if the rate limiter is unavailable. */
   async release(key: string, lease: string): Promise<boolean> {
     return lease !== NO_LEASE && this.#do(key, { action: 'release', lease })
   }
 
-  /** Gives back what was used last. */
+  /** Returns `cost` units to the quota of the key. Resolves to false if the rate limiter is unavailable. */
   refund(key: string, cost = 1): Promise<boolean> {
     return this.#do(key, { action: 'refund', cost })
   }
 
-  /** Uses `cost`, whether it is left or not. */
+  /** Consumes `cost` units even if that exceeds the quota. Resolves to false if the rate limiter is unavailable. */
   penalty(key: string, cost = 1): Promise<boolean> {
     return this.#do(key, { action: 'penalty', cost })
   }
 
-  /** Lets nothing of a key pass for a length such as `10s`. */
-  block(key: string, length: string): Promise<boolean> {
-    return this.#do(key, { action: 'block', for: length })
+  /** Rejects every check of the key for a duration such as `10s`. Resolves to false if the rate limiter is unavailable. */
+  block(key: string, duration: string): Promise<boolean> {
+    return this.#do(key, { action: 'block', for: duration })
   }
 
-  /** Forgets all that a key has used, and its block. */
+  /** Clears the usage of the key and any block. Resolves to false if the rate limiter is unavailable. */
   reset(key: string): Promise<boolean> {
     return this.#do(key, { action: 'reset' })
   }
 
-  /** Closes the connections. Checks that are not answered yet are answered by `onError`. */
+  /** Closes the connections. Pending checks resolve according to `onError`. */
   close(): void {
     this.#connection.close()
   }
@@ -102,7 +108,7 @@ export class ConnectedLimiter {
   /** There may be very many checks: the text of each is put together here. */
   #check<Result>(key: string, cost: number, read: (answer: CheckAnswer | string) => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
-      if (!isText(key)) throw new RangeError('a key is a text of at most 256 characters')
+      if (!isText(key)) throw new RangeError('the rate limit key must be a string of at most 256 characters')
       const costField = costOf(cost) === 1 ? '' : `,"cost":${cost}`
       const text = `{"name":"${this.#name}","key":${JSON.stringify(key)}${costField}}`
       this.#ask(text, (answer) => resolve(read(answer)), reject)
@@ -132,7 +138,7 @@ export class ConnectedLimiter {
     })
   }
 
-  readonly #verdictOf = (answer: CheckAnswer | string): ConnectedVerdict => {
+  readonly #verdictOf = (answer: CheckAnswer | string): ConnectedLimitResult => {
     if (typeof answer === 'string')
       return { allowed: this.#isOpenOnError, remaining: 0, resetMs: 0, retryAfterMs: 0, error: answer }
     const { allowed = false, error } = answer
@@ -147,23 +153,23 @@ export class ConnectedLimiter {
 }
 
 /**
- * Connects to a limit that a broker keeps. Nothing is asked before the first check.
- * @throws OptionsError that says what is wrong with the options
+ * Creates a client for a rate limit on a broker. It connects on the first check.
+ * @throws OptionsError if the options are invalid
  */
 export function connectLimiter(
   options: ConnectedLimiterOptions,
   environment: Environment = systemEnvironment,
 ): ConnectedLimiter {
   const { url, name, domain, timeoutMs = 1000, onError = 'allow', ca, token } = options
-  if (!(timeoutMs > 0)) throw new OptionsError([`timeoutMs must be more than 0, not ${timeoutMs}`])
+  if (!(timeoutMs > 0)) throw new OptionsError([`timeoutMs must be greater than 0; got ${timeoutMs}`])
   const urls = [url].flat().map((one) => {
     if (!URL.canParse(one) || !/^https?:$/.test(new URL(one).protocol))
-      throw new OptionsError([`url must be such as http://127.0.0.1:9644, not ${one}`])
+      throw new OptionsError([`url must be an HTTP or HTTPS URL, such as http://127.0.0.1:9644; got ${one}`])
     const checks = new URL('/v1/limit-checks', one)
     if (domain !== undefined) checks.searchParams.set('domain', domain)
     return checks
   })
-  if (urls.length === 0) throw new OptionsError(['url names no broker'])
+  if (urls.length === 0) throw new OptionsError(['url must contain at least one broker URL'])
   const connection = new LimitConnection({ urls, timeoutMs, environment, ca, token })
   return new ConnectedLimiter(connection, name, onError === 'allow')
 }

@@ -1,15 +1,15 @@
-/** The public API of the package: a broker or a limiter inside a program. */
+/** The public API of the package: an embedded broker, an embedded cluster, and rate limiters. */
 export { type Logger, pinoLogger, silentLogger } from './base/logger.ts'
 export { OptionsError } from './base/options.ts'
 export type { LimitDefinition } from './base/rate/definition.ts'
-export type { Verdict as LimitVerdict } from './base/rate/meter.ts'
+export type { Verdict as LimitResult } from './base/rate/meter.ts'
 export { parseProperties } from './broker/options/properties.ts'
 export { KafkaError } from './client/client-error.ts'
 export type { TopicSpecification } from './client/topic-specification.ts'
 export {
   type ConnectedLimiter,
   type ConnectedLimiterOptions,
-  type ConnectedVerdict,
+  type ConnectedLimitResult,
   connectLimiter,
 } from './connected-limiter.ts'
 export { EmbeddedBroker as Broker, type EmbeddedBrokerOptions as BrokerOptions } from './embedded-broker.ts'

@@ -79,7 +79,7 @@ it('a broker that does not answer in time lets pass, or refuses, as it was said'
     environment.advance(299)
     const done = limiter.refund('a')
     environment.advance(1)
-    const verdict = { allowed: onError === 'allow', error: 'the broker does not answer' }
+    const verdict = { allowed: onError === 'allow', error: 'the request to the broker timed out' }
     for (const check of checks) expect(await check).toMatchObject(verdict)
     expect(await done).toBe(false)
     expect(environment.pendingTimers).toBe(0)
@@ -99,7 +99,7 @@ it('of several brokers the next one is asked where one is not there, or does not
   const second = limiter.check('b')
   await silent.next()
   silent.environment.advance(1000)
-  expect(await second).toMatchObject({ allowed: false, error: 'the broker does not answer' })
+  expect(await second).toMatchObject({ allowed: false, error: 'the request to the broker timed out' })
   const third = limiter.check('c')
   ;(await other.next()).answer()
   expect(await third).toEqual(VERDICT)
@@ -127,7 +127,7 @@ it('a limiter that is closed answers all, and what comes later, and a broker tha
   const check = limiter.check('a')
   await next()
   limiter.close()
-  const closed = { allowed: false, error: 'the limiter is closed' }
+  const closed = { allowed: false, error: 'the limiter was closed' }
   expect(await check).toMatchObject(closed)
   expect(await limiter.check('a')).toMatchObject(closed)
   const nobody = connectLimiter({ url: 'http://127.0.0.1:1', name: 'all' }, new ManualEnvironment())
@@ -160,16 +160,19 @@ it('a secure broker is asked over TLS, by somebody whom it knows', async () => {
   })
   const errors: (string | undefined)[] = []
   for (const limiter of limiters) errors.push((await limiter.check('a')).error)
-  expect(errors).toEqual([undefined, undefined, expect.stringContaining('the broker is not reached')])
+  expect(errors).toEqual([undefined, undefined, expect.stringContaining('cannot reach the broker')])
   expect(heard).toEqual(['Bearer t', `Basic ${Buffer.from('ann:secret').toString('base64')}`])
 })
 
 it.each([
-  [{ url: 'ftp://127.0.0.1', name: 'a' }, 'url must be such as http://127.0.0.1:9644'],
-  [{ url: '127.0.0.1:9644', name: 'a' }, 'url must be such as'],
-  [{ url: [], name: 'a' }, 'url names no broker'],
-  [{ url: 'http://127.0.0.1:9644', name: 'a b' }, 'the name of a limit must have 1 to 100 letters'],
-  [{ url: 'http://127.0.0.1:9644', name: 'a', timeoutMs: 0 }, 'timeoutMs must be more than 0, not 0'],
+  [{ url: 'ftp://127.0.0.1', name: 'a' }, 'url must be an HTTP or HTTPS URL http://127.0.0.1:9644'],
+  [{ url: '127.0.0.1:9644', name: 'a' }, 'url must be an HTTP or HTTPS URL'],
+  [{ url: [], name: 'a' }, 'url must contain at least one broker URL'],
+  [
+    { url: 'http://127.0.0.1:9644', name: 'a b' },
+    "invalid limit name 'a b': the name must have 1 to 100 letters",
+  ],
+  [{ url: 'http://127.0.0.1:9644', name: 'a', timeoutMs: 0 }, 'timeoutMs must be greater than 0; got 0'],
 ])('options that are wrong are refused with what to do: %j', (options, message) => {
   expect(() => connectLimiter(options)).toThrow(message)
 })

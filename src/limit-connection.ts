@@ -93,8 +93,9 @@ export class LimitConnection {
 
   /** Asks a check, which is JSON. `answered` is called once, after twice the time for an answer at most. */
   ask(check: string, answered: Answered): void {
-    if (this.#isClosed) answered('the limiter is closed')
-    else if (this.#waiting.length >= WAITING_MAX) answered(`over ${WAITING_MAX} checks wait`)
+    if (this.#isClosed) answered('the limiter was closed')
+    else if (this.#waiting.length >= WAITING_MAX)
+      answered(`too many pending checks (the maximum is ${WAITING_MAX})`)
     else {
       this.#waiting.push({ check, answered })
       this.#flushSoon()
@@ -104,8 +105,8 @@ export class LimitConnection {
   /** Closes the connections. Checks that are not answered hear so. */
   close(): void {
     this.#isClosed = true
-    for (const request of this.#underWay) request.end('the limiter is closed')
-    this.#answerWaiting('the limiter is closed')
+    for (const request of this.#underWay) request.end('the limiter was closed')
+    this.#answerWaiting('the limiter was closed')
     for (const agent of this.#agents) agent.destroy()
   }
 
@@ -121,7 +122,7 @@ export class LimitConnection {
       const request = new CheckRequest(this.#nextQuestions(), this.#brokers, this.#options, (isLate) => {
         this.#underWay.delete(request)
         // Whoever waits has done so for less time than this request, and would not be answered either.
-        if (isLate) this.#answerWaiting('the broker does not answer')
+        if (isLate) this.#answerWaiting('the request to the broker timed out')
         if (this.#waiting.length > 0) this.#flushSoon()
       })
       this.#underWay.add(request)
@@ -172,7 +173,7 @@ class CheckRequest {
     this.#login = token === undefined ? {} : { authorization: `Bearer ${token}` }
     this.#timer = environment.setTimer(timeoutMs, () => {
       brokers.leave(this.#broker)
-      this.end('the broker does not answer', true)
+      this.end('the request to the broker timed out', true)
     })
     this.#request = this.#send()
   }
@@ -196,7 +197,7 @@ class CheckRequest {
       if (!wasClosed) this.#brokers.leave(this.#broker)
       const isElsewhere = NOT_CONNECTED.has(error.syscall ?? '') && ++this.#missedCount < this.#brokers.count
       if (wasClosed || isElsewhere) this.#request = this.#send()
-      else this.end(`the broker is not reached: ${error.message}`)
+      else this.end(`cannot reach the broker: ${error.message}`)
     })
     request.end(this.#body)
     return request
@@ -208,11 +209,11 @@ class CheckRequest {
     response.on('data', (chunk: string) => {
       text += chunk
     })
-    response.on('error', (error) => this.end(`the broker is not reached: ${error.message}`))
+    response.on('error', (error) => this.end(`cannot reach the broker: ${error.message}`))
     response.on('end', () => {
       const results = response.statusCode === 200 ? resultsOf(text) : null
       if (results?.length === this.#questions.length) this.#settle((index) => results[index]!)
-      else this.#settle(() => `the broker answers with status ${response.statusCode}: ${text.slice(0, 200)}`)
+      else this.#settle(() => `the broker returned HTTP status ${response.statusCode}: ${text.slice(0, 200)}`)
     })
   }
 

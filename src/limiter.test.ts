@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { ManualEnvironment } from './base/environment.ts'
-import { createLimiter } from './index.ts'
+import { createLimiter, type LimitDefinition } from './index.ts'
 
 it('a limiter in a program lets pass what there is, and more as time goes on', () => {
   const environment = new ManualEnvironment()
@@ -18,6 +18,25 @@ it('a limiter in a program lets pass what there is, and more as time goes on', (
   expect(limiter.check('ann')).toMatchObject({ allowed: false, retryAfterMs: 10_000 })
 })
 
+it.each([
+  ['leaky_bucket', 'gcra', { limit: 10, window: '1s' }],
+  ['leaky_bucket', 'gcra', { limit: 10, window: '1s', burst: 3 }],
+  ['sliding_window', 'sliding_counter', { limit: 5, window: '1s' }],
+  ['sliding_window', 'sliding_counter', { limit: 300, window: '1s', parts: 4, rounding: 'conservative' }],
+] as const)('%s decides exactly like %s: %j', (alias, algorithm, definition) => {
+  const resultsOf = (name: typeof alias | typeof algorithm | 'token_bucket', fields: LimitDefinition) => {
+    const environment = new ManualEnvironment()
+    const limiter = createLimiter({ ...fields, algorithm: name }, environment)
+    return Array.from({ length: 1_000 }, () => {
+      environment.advance(2)
+      return limiter.check('ann')
+    })
+  }
+  const results = resultsOf(alias, definition)
+  expect(results).toEqual(resultsOf(algorithm, definition))
+  expect(results).not.toEqual(resultsOf('token_bucket', { limit: definition.limit, window: '1s' }))
+})
+
 it('a limiter gives out places, and takes them back once', () => {
   const limiter = createLimiter({ algorithm: 'concurrency', limit: 1, lease: '1m' }, new ManualEnvironment())
   const lease = limiter.acquire('job')
@@ -28,14 +47,20 @@ it('a limiter gives out places, and takes them back once', () => {
 })
 
 it.each([
-  [{ limit: -5, window: '1m' }, 'limit must be a whole number from 1 to 1000000000; it is -5'],
-  [{ limit: 5 }, 'window is missing: a length such as 1m'],
-  [{ limit: 5, window: '1 minute' }, 'window must be a length such as'],
-  [{ limit: 5, window: 'day' }, 'token_bucket knows no calendar'],
-  [{ limit: 5, window: '1m', brust: 7 }, 'there is no field "brust": there are algorithm, limit'],
-  [{ limit: 5, window: '1m', parts: 7 }, 'parts does not go with token_bucket, but with sliding_counter'],
-  [{ limit: 257, window: '1m', algorithm: 'sliding_log' }, 'limit must be at most 256 for sliding_log'],
-  [JSON.parse('{"limit":5,"window":"1m","__proto__":{"burst":7}}'), 'there is no field "__proto__"'],
+  [{ limit: -5, window: '1m' }, 'limit must be an integer from 1 to 1000000000; got -5'],
+  [{ limit: 5 }, 'window is required: a duration such as 1m'],
+  [{ limit: 5, window: '1 minute' }, 'window must be a duration such as'],
+  [{ limit: 5, window: 'day' }, 'for token_bucket; only fixed_window supports calendar windows'],
+  [{ limit: 5, window: '1m', brust: 7 }, 'unknown field "brust"; valid fields: algorithm, limit'],
+  [
+    { limit: 5, window: '1m', parts: 7 },
+    'parts is not valid with the token_bucket algorithm; it applies only to sliding_counter, sliding_window',
+  ],
+  [
+    { limit: 257, window: '1m', algorithm: 'sliding_log' },
+    'limit must be at most 256 for the sliding_log algorithm',
+  ],
+  [JSON.parse('{"limit":5,"window":"1m","__proto__":{"burst":7}}'), 'unknown field "__proto__"'],
 ])('a limit that is none is refused with what to do: %j', (definition, message) => {
   expect(() => createLimiter(definition as never)).toThrow(message)
 })
@@ -43,5 +68,5 @@ it.each([
 it('a cost that is none is refused', () => {
   const limiter = createLimiter({ limit: 5, window: '1m' })
   for (const cost of [Number.NaN, -1, 0.5, Number.POSITIVE_INFINITY])
-    expect(() => limiter.check('ann', cost)).toThrow('a cost is a whole number')
+    expect(() => limiter.check('ann', cost)).toThrow('cost must be an integer')
 })

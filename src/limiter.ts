@@ -16,7 +16,7 @@ import { KeyedLimit } from './base/rate/keyed-limit.ts'
 import type { Verdict } from './base/rate/meter.ts'
 import { SteadyClock } from './base/rate/steady-clock.ts'
 
-/** A limit within a program: nothing is asked, and nothing is kept beyond the process. Keys are texts; costs are whole numbers. */
+/** An in-process rate limiter. It needs no broker and keeps usage in memory only. */
 export class Limiter {
   readonly #limit: KeyedLimit
   readonly #clock = new SteadyClock()
@@ -36,39 +36,40 @@ export class Limiter {
     this.#environment = environment
   }
 
-  /** Uses `cost` of what a key has left, if there is so much. A cost of 0 only looks. */
+  /** Consumes `cost` units if the key has enough quota. A cost of 0 reads the quota without using it. */
   check(key: string, cost = 1): Verdict {
     return this.#limit.check(key, costOf(cost), this.#nowMs())
   }
 
-  /** Takes a place in a limit of `concurrency`. Returns the lease to give it back by; null: all are taken. */
+  /** Takes a slot in a `concurrency` limit. Returns the lease for `release`, or null if no slot is free. */
   acquire(key: string): number | null {
     return this.check(key).allowed ? this.#limit.leaseOf(key) : null
   }
 
-  /** Gives back a place. False: its time was over, or it was given back before. */
+  /** Frees a slot. Returns false if the lease has expired or was already released. */
   release(key: string, lease: number): boolean {
     return this.#limit.release(key, lease, this.#nowMs())
   }
 
-  /** Gives back what was used last. */
+  /** Returns `cost` units to the quota of the key. */
   refund(key: string, cost = 1): void {
     this.#limit.charge(key, -costOf(cost), this.#nowMs())
   }
 
-  /** Uses `cost`, whether it is left or not. */
+  /** Consumes `cost` units even if that exceeds the quota of the key. */
   penalty(key: string, cost = 1): void {
     this.#limit.charge(key, costOf(cost), this.#nowMs())
   }
 
-  /** Lets nothing of a key pass for a length such as `10s`. */
-  block(key: string, length: string): void {
-    const forMs = lengthMs(length)
-    if (forMs === null) throw new OptionsError([`a block has a length such as 10s or 1h, not ${length}`])
+  /** Rejects every check of the key for a duration such as `10s`. */
+  block(key: string, duration: string): void {
+    const forMs = lengthMs(duration)
+    if (forMs === null)
+      throw new OptionsError([`the block duration must be a string such as 10s or 1h; got ${duration}`])
     this.#limit.block(key, forMs, this.#nowMs())
   }
 
-  /** Forgets all that a key has used, and its block. */
+  /** Clears the usage of the key and any block. */
   reset(key: string): void {
     this.#limit.reset(key)
   }
@@ -84,8 +85,8 @@ export class Limiter {
 }
 
 /**
- * Makes a limit that this process keeps to itself, by the arithmetic of the broker's limiter.
- * @throws OptionsError that says what is wrong with the definition
+ * Creates an in-process rate limiter that uses the same algorithms as the broker.
+ * @throws OptionsError if the definition is invalid
  */
 export function createLimiter(
   definition: LimitDefinition,
@@ -99,5 +100,5 @@ export function createLimiter(
 /** @throws RangeError where it is no cost */
 export function costOf(cost: number): number {
   if (Number.isSafeInteger(cost) && cost >= 0 && cost <= AMOUNT_MAX) return cost
-  throw new RangeError(`a cost is a whole number from 0 to ${AMOUNT_MAX}, not ${cost}`)
+  throw new RangeError(`cost must be an integer from 0 to ${AMOUNT_MAX}; got ${cost}`)
 }

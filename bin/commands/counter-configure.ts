@@ -76,14 +76,20 @@ export function settingsText(settings: Settings): string {
 /** Adds the command to its group. */
 export function counterConfigureCommand(group: Command, wiring: Wiring): void {
   const configure = withHttpOption(group.command('configure <namespace>'))
-    .description('show or change how the counters of a namespace are kept')
+    .description('show or change the settings of a counter namespace')
     .addOption(
-      new Option('--windows <on|off>', 'keep sums by time of all its counters').choices(['on', 'off']),
+      new Option('--windows <on|off>', 'track time windows for every counter in the namespace').choices([
+        'on',
+        'off',
+      ]),
     )
-    .option('--zone <name|none>', 'the time zone in which days begin, such as Europe/Berlin')
-    .option('--ttl <length|none>', 'delete a counter that was not changed for so long, such as 30d')
-    .option('--history-retention <length|none>', 'keep what is added for so long, for recounts')
-    .option('--clear', 'take all settings back')
+    .option('--zone <name|none>', 'time zone for day boundaries in time windows, such as Europe/Berlin')
+    .option('--ttl <duration|none>', 'delete counters that have not changed for this long, such as 30d')
+    .option(
+      '--history-retention <duration|none>',
+      'how long to keep the increment history that counter recount needs',
+    )
+    .option('--clear', 'remove all settings of the namespace')
     .action((namespace: string, options: ConfigureOptions) =>
       wiring.local(configure, (io, json) => counterConfigure(io, json, namespace, options)),
     )

@@ -62,7 +62,7 @@ async function counterList(
     const heading = namespace === undefined ? NAMESPACES : COUNTERS
     await io.out(renderTable(heading, found.map(rowOf), { columns: io.columns, colour: io.colourOut }))
   }
-  if (hasMore) io.note(`there are more: --count shows more than ${count}`)
+  if (hasMore) io.note(`showing the first ${count} results; increase --count to see more`)
   return EXIT_OK
 }
 
@@ -75,9 +75,9 @@ function rowOf(one: ListedCounter | ListedNamespace): readonly (string | number)
 export function counterListCommand(command: (words: string) => Command, wiring: Wiring): void {
   const list = command('list [namespace]')
     .alias('ls')
-    .description('list the counters of a namespace, or all namespaces')
-    .option('--prefix <text>', 'only those whose names begin with it', '')
-    .option('--count <number>', 'show so many at most', parseCount, 100)
+    .description('list the counters in a namespace, or list all namespaces')
+    .option('--prefix <prefix>', 'list only names that start with this prefix', '')
+    .option('--count <count>', 'maximum number of results', parseCount, 100)
     .action((namespace: string | undefined, options: ListOptions) =>
       wiring.local(list, (io, json) => counterList(io, json, namespace, options)),
     )

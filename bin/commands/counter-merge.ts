@@ -49,7 +49,7 @@ async function counterMerge(
     if (!isOther) isOther = await isFromElsewhere(here, path, own)
     const answer = await here.askJson('POST', path, { ...own, origin })
     if (REFUSED.includes(answer.status)) {
-      io.note(`${name} was not merged: ${problemError(answer).message}`)
+      io.note(`failed to merge counter ${name}: ${problemError(answer).message}`)
       failedCount++
       continue
     }
@@ -57,7 +57,7 @@ async function counterMerge(
     await io.out(json ? `${JSON.stringify(merged)}\n` : `${name} ${merged.value}\n`)
     count++
   }
-  if (failedCount > 0) throw new CliError(`counters that were not merged: ${failedCount}`)
+  if (failedCount > 0) throw new CliError(`failed to merge ${failedCount} of ${count + failedCount} counters`)
   if (count === 0 && !json) io.note('no counters')
   return EXIT_OK
 }
@@ -70,7 +70,10 @@ async function isFromElsewhere(here: BrokerHttp, path: string, { epoch }: Parts[
   const answer = await here.askJson('GET', path)
   if (answer.status === NOT_FOUND) return false
   if ((rightOf(answer) as Parts).own.epoch !== epoch) return true
-  throw new CliError('--from is a broker of the same cluster: it would count all twice', EXIT_USAGE)
+  throw new CliError(
+    '--from points to this same cluster, so merging would count everything twice; give a broker of the other cluster',
+    EXIT_USAGE,
+  )
 }
 
 async function* namesIn(there: BrokerHttp, namespace: string): AsyncGenerator<string> {
@@ -85,9 +88,9 @@ async function* namesIn(there: BrokerHttp, namespace: string): AsyncGenerator<st
 /** Adds the command to its group. */
 export function counterMergeCommand(group: Command, wiring: Wiring): void {
   const merge = withHttpOption(group.command('merge <namespace> [name...]'))
-    .description('bring in what another cluster has counted')
-    .requiredOption('--from <host:port>', 'where the other cluster serves HTTP', parseHttpBrokers)
-    .requiredOption('--origin <name>', 'the name of that cluster here, always the same')
+    .description("merge another cluster's counts into this cluster (safe to repeat)")
+    .requiredOption('--from <host:port>', 'HTTP address of a broker in the other cluster', parseHttpBrokers)
+    .requiredOption('--origin <name>', 'your name for the other cluster; use the same name in every merge')
     .action((namespace: string, names: string[], options: MergeOptions) =>
       wiring.local(merge, (io, json) => counterMerge(io, json, namespace, names, options)),
     )

@@ -9,7 +9,7 @@ import type { Wiring } from '../wiring.ts'
 /** A counter that was counted again, as a broker tells it. */
 interface Recounted {
   readonly name: string
-  readonly outcome: 'equal' | 'different' | 'unseen'
+  readonly outcome: 'equal' | 'different' | 'unverified'
   readonly value: string
   readonly recounted?: string
   readonly since_ms?: number
@@ -47,17 +47,22 @@ async function counterRecount(
       await io.out(`${json ? JSON.stringify(counter) : textOf(counter)}\n`)
     } else counts = event as Counts
   }
-  if (counts === null) throw new CliError('the broker has not come to the end', EXIT_UNREACHABLE)
-  const { equal, different, unseen } = counts
+  if (counts === null)
+    throw new CliError(
+      'the broker closed the connection before the recount finished; run the command again',
+      EXIT_UNREACHABLE,
+    )
+  const { equal, different, unverified } = counts
   if (json) await io.out(`${JSON.stringify(counts)}\n`)
-  else await io.out(`${equal} equal, ${different} different, ${unseen} not to be seen\n`)
-  if (different > 0) throw new CliError('there are counters that are not what they should be')
+  else await io.out(`${equal} equal, ${different} different, ${unverified} unverified\n`)
+  if (different > 0)
+    throw new CliError('recount found counters whose stored value differs from the recomputed value')
   return EXIT_OK
 }
 
 function textOf({ name, outcome, value, recounted, since_ms: sinceMs, reason }: Recounted): string {
-  if (outcome === 'unseen') return `${name} ${value}: not to be seen, for ${reason}`
-  const since = sinceMs === undefined ? '' : `, from what was added since ${timeText(sinceMs)}`
+  if (outcome === 'unverified') return `${name} ${value}: unverified because ${reason}`
+  const since = sinceMs === undefined ? '' : `, based on increments since ${timeText(sinceMs)}`
   return outcome === 'equal'
     ? `${name} ${value}: equal${since}`
     : `${name} ${value}: should be ${recounted}${since}`
@@ -66,8 +71,8 @@ function textOf({ name, outcome, value, recounted, since_ms: sinceMs, reason }: 
 /** Adds the command to its group. */
 export function counterRecountCommand(group: Command, wiring: Wiring): void {
   const command = withHttpOption(group.command('recount <namespace> [name]'))
-    .description('count counters again, and compare')
-    .option('--prefix <text>', 'only those whose names begin with it')
+    .description('verify counters by recomputing them; exit code 1 on a mismatch')
+    .option('--prefix <prefix>', 'verify only counters whose name starts with this prefix')
     .action((namespace: string, name: string | undefined, options: RecountOptions) =>
       wiring.local(command, (io, json) => counterRecount(io, json, namespace, name, options)),
     )

@@ -13,7 +13,7 @@ interface AddOption extends HttpOption {
 }
 
 interface UniqOptions extends AddOption {
-  readonly together?: true
+  readonly union?: true
   readonly window?: string
 }
 
@@ -47,21 +47,21 @@ async function counterUniq(
   json: boolean,
   namespace: string,
   names: readonly string[],
-  { add = [], together, window, ...options }: UniqOptions,
+  { add = [], union, window, ...options }: UniqOptions,
 ): Promise<number> {
   const http = new BrokerHttp(io, options)
   const pathOf = (name: string) => counterPath(namespace, name, 'uniques')
   if (add.length > 0) for (const name of names) rightOf(await http.askJson('POST', pathOf(name), add))
   const [first, ...others] = names as [string, ...string[]]
   const list = others.map(encodeURIComponent).join(',')
-  const isOne = together === true && list !== ''
+  const isOne = union === true && list !== ''
   const query = new URLSearchParams({
     ...(isOne && { names: list }),
     ...(window !== undefined && { window }),
   })
   for (const one of isOne ? [first] : names) {
     const body = rightOf(await http.askJson('GET', `${pathOf(one)}?${query}`)) as ShownUniques
-    const label = together === true ? 'together' : body.name
+    const label = union === true ? 'union' : body.name
     const since =
       body.window === undefined ? '' : `, ${body.window.uniques} since ${timeText(body.window.since_ms)}`
     await io.out(json ? `${JSON.stringify(body)}\n` : `${label} ${body.uniques}${since}\n`)
@@ -83,7 +83,7 @@ async function show<Shown extends object>(
   const shown = rightOf(await http.askJson('GET', `${path}?${new URLSearchParams(query)}`)) as Shown
   const rows = rowsOf(shown)
   if (json) await io.out(`${JSON.stringify(shown)}\n`)
-  else if (rows.length === 0) io.note('nothing was added to it yet')
+  else if (rows.length === 0) io.note('this counter has no data of this kind yet; use --add to add some')
   else await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   return EXIT_OK
 }
@@ -112,7 +112,7 @@ function counterQuantile(
   { add = [], at, ...options }: QuantileOptions,
 ): Promise<number> {
   const heading = [
-    { title: 'SHARE', numeric: true },
+    { title: 'QUANTILE', numeric: true },
     { title: 'VALUE', numeric: true },
   ]
   const rowsOf = ({ count, quantiles }: ShownQuantiles) =>
@@ -123,28 +123,28 @@ function counterQuantile(
 /** The commands about what counters know beside their sums. `command` makes one of the group. */
 export function counterSketchCommands(command: (words: string) => Command, wiring: Wiring): void {
   const uniq = withAddOption(command('uniq <namespace> <name...>'), 'element')
-    .description('show how many different elements were added to counters')
-    .option('--together', 'count what was added to several of them once')
-    .option('--window <length>', 'also how many were added in the last 10s, 5m, 1h or 30d')
+    .description('estimate the number of distinct elements added to counters')
+    .option('--union', 'show one distinct count for the union of all the named counters')
+    .option('--window <duration>', 'also show the distinct count for a recent time window, such as 5m')
     .action((namespace: string, names: string[], options: UniqOptions) =>
       wiring.local(uniq, (io, json) => counterUniq(io, json, namespace, names, options)),
     )
   wiring.example(
     uniq,
     'millrace counter uniq web home --add ann',
-    'millrace counter uniq web home about --together',
+    'millrace counter uniq web home about --union',
     'millrace counter uniq web home --window 5m',
   )
   const top = withAddOption(command('top <namespace> <name>'), 'item')
-    .description('show the items that were added to a counter most')
-    .option('--count <number>', 'show so many at most', parseCount, 10)
+    .description('show the most frequent items added to a counter (top-k)')
+    .option('--count <count>', 'maximum number of items to show', parseCount, 10)
     .action((namespace: string, name: string, options: TopOptions) =>
       wiring.local(top, (io, json) => counterTop(io, json, counterPath(namespace, name, 'top'), options)),
     )
   wiring.example(top, 'millrace counter top web searches --count 3')
   const quantile = withAddOption(command('quantile <namespace> <name>'), 'value')
-    .description('show how the values are spread that were added to a counter')
-    .option('--at <shares>', 'the shares of all values, with commas between them', '0.5,0.9,0.99')
+    .description('show quantiles (percentiles) of the values added to a counter')
+    .option('--at <quantiles>', 'comma-separated quantiles from 0 to 1', '0.5,0.9,0.99')
     .action((namespace: string, name: string, options: QuantileOptions) =>
       wiring.local(quantile, (io, json) =>
         counterQuantile(io, json, counterPath(namespace, name, 'quantiles'), options),
@@ -156,7 +156,7 @@ export function counterSketchCommands(command: (words: string) => Command, wirin
 function withAddOption(command: Command, what: string): Command {
   return command.option(
     `--add <${what}>`,
-    'add it first; repeatable',
+    `add this ${what} to the counter before reading it; repeatable`,
     (one, before: readonly string[] = []) => [...before, one],
   )
 }

@@ -40,7 +40,7 @@ describe('millrace counter', () => {
     await say('add many a b c')
     const some = await say('list many --count 2')
     expect(some.lines).toHaveLength(3)
-    expect(some.notes).toEqual(['there are more: --count shows more than 2'])
+    expect(some.notes).toEqual(['showing the first 2 results; increase --count to see more'])
     expect((await say('list many --count 3')).notes).toEqual([])
   })
 
@@ -85,11 +85,13 @@ describe('millrace counter', () => {
     expect([said.exitCode, ...said.lines]).toEqual([
       1,
       expect.stringMatching(
-        /^full 9223372036854775807: should be -9223372036854775808, from what was added since 20/,
+        /^full 9223372036854775807: should be -9223372036854775808, based on increments since 20/,
       ),
-      '0 equal, 1 different, 0 not to be seen',
+      '0 equal, 1 different, 0 unverified',
     ])
-    expect(said.notes).toEqual(['error: there are counters that are not what they should be'])
+    expect(said.notes).toEqual([
+      'error: recount found counters whose stored value differs from the recomputed value',
+    ])
   })
 
   it('counts counters again, and says of which it could not see enough', async () => {
@@ -97,14 +99,14 @@ describe('millrace counter', () => {
     const unseen = await say('recount checked old')
     expect([unseen.exitCode, ...unseen.lines]).toEqual([
       0,
-      expect.stringMatching(/^old 1: not to be seen, for no history/),
-      '0 equal, 0 different, 1 not to be seen',
+      expect.stringMatching(/^old 1: unverified because the namespace has no history/),
+      '0 equal, 0 different, 1 unverified',
     ])
     await say('configure checked --history-retention 30d')
     await say('add checked new --by 4')
-    expect((await say('recount checked new')).lines[0]).toMatch(/^new 4: equal, from what was added since 20/)
+    expect((await say('recount checked new')).lines[0]).toMatch(/^new 4: equal, based on increments since 20/)
     expect(jsonOf(await say('recount checked --prefix n --json'))).toEqual([
-      { equal: 1, different: 0, unseen: 0 },
+      { equal: 1, different: 0, unverified: 0 },
     ])
   })
 
@@ -112,9 +114,9 @@ describe('millrace counter', () => {
     expect((await say('uniq seen mon --add ann --add bob')).lines).toEqual(['mon 2'])
     expect((await say('uniq seen tue,wed --add bob --add cy')).lines).toEqual(['tue,wed 2'])
     expect((await say('uniq seen mon tue,wed')).lines).toEqual(['mon 2', 'tue,wed 2'])
-    expect((await say('uniq seen mon tue,wed --together')).lines).toEqual(['together 3'])
-    expect((await say('uniq seen mon tue,wed --together --window 5m')).lines).toEqual([
-      expect.stringMatching(/^together 3, 0 since \d{4}-/),
+    expect((await say('uniq seen mon tue,wed --union')).lines).toEqual(['union 3'])
+    expect((await say('uniq seen mon tue,wed --union --window 5m')).lines).toEqual([
+      expect.stringMatching(/^union 3, 0 since \d{4}-/),
     ])
     expect((await say('uniq seen mon --add dan --window 5m')).lines[0]).toMatch(/^mon 3, 1 since /)
     expect(jsonOf(await say('uniq seen mon --json'))).toEqual([{ name: 'mon', uniques: 3 }])
@@ -123,9 +125,11 @@ describe('millrace counter', () => {
   it('shows the items that were added most, and how values are spread', async () => {
     const added = 'top web words --add soup --add soup --add bread --count'
     expect((await say(`${added} 1`)).lines).toEqual(['ITEM  COUNT  ERROR', 'soup      2      0'])
-    expect((await say('quantile web words')).notes).toEqual(['nothing was added to it yet'])
+    expect((await say('quantile web words')).notes).toEqual([
+      'this counter has no data of this kind yet; use --add to add some',
+    ])
     expect((await say('quantile web words --add 7 --add -7 --at 0,1')).lines).toEqual([
-      'SHARE     VALUE',
+      'QUANTILE     VALUE',
       '    0  -7.01072',
       '    1   7.01072',
     ])
@@ -140,19 +144,19 @@ describe('millrace counter', () => {
       4,
       "cannot reach the broker's HTTP API at 127.0.0.1:1",
     ],
-    ['recount web nowhere', 3, 'there is no counter nowhere'],
-    ['configure web --ttl soon', 2, 'ttl must be a length'],
+    ['recount web nowhere', 3, 'counter nowhere does not exist'],
+    ['configure web --ttl soon', 2, 'ttl must be a duration'],
     ['configure web --windows maybe', 2, 'Allowed choices are on, off'],
-    ['configure plain --zone Europe/Berlin', 2, 'zone goes with windows'],
-    ['configure a/b', 2, 'a namespace must have'],
-    ['top web nowhere', 3, 'there is no counter nowhere'],
+    ['configure plain --zone Europe/Berlin', 2, 'the setting "zone" requires "windows"'],
+    ['configure a/b', 2, 'a counter namespace must be a valid topic name'],
+    ['top web nowhere', 3, 'counter nowhere does not exist'],
     ['quantile web home --add many', 2, 'numbers between -1e15 and 1e15'],
-    ['uniq web nowhere', 3, 'there is no counter nowhere'],
-    ['get web nowhere', 3, 'there is no counter nowhere in web'],
-    ['get web ..', 2, 'the name of a counter must have'],
-    ['add a/b home', 2, 'a namespace must have'],
+    ['uniq web nowhere', 3, 'counter nowhere does not exist'],
+    ['get web nowhere', 3, 'counter nowhere does not exist in namespace web'],
+    ['get web ..', 2, 'a counter name must have'],
+    ['add a/b home', 2, 'a counter namespace must be a valid topic name'],
     ['add web home --by many', 2, 'expected a signed 64-bit integer'],
-    ['watch web nowhere', 3, 'there is no counter nowhere'],
+    ['watch web nowhere', 3, 'counter nowhere does not exist'],
   ])('refuses %s with what to do', async (words, exitCode, message) => {
     const said = await say(words)
     expect(said.notes.join('\n')).toContain(message)
@@ -163,7 +167,9 @@ describe('millrace counter', () => {
     await say('add full a --by 9223372036854775807')
     const said = await say('add full b a')
     expect([said.exitCode, said.lines]).toEqual([1, ['b 1']])
-    expect(said.notes).toEqual(['error: a was not counted: it would come to more than 64 bits'])
+    expect(said.notes).toEqual([
+      'error: failed to increment counter a: the counter would overflow a signed 64-bit integer',
+    ])
   })
 })
 
@@ -181,7 +187,7 @@ it('counter merge brings in what another cluster has counted, as often as it is 
   expect((await say(`merge nothing --from ${elsewhere} --origin there`)).notes).toEqual(['no counters'])
   const own = await say(`merge shared --from ${here} --origin there`)
   expect([own.exitCode, own.lines]).toEqual([2, []])
-  expect(own.notes.join()).toContain('a broker of the same cluster')
+  expect(own.notes.join()).toContain('--from points to this same cluster')
   await other.stop()
 })
 
@@ -204,9 +210,11 @@ it('counter merge goes on behind a counter that cannot be merged, and takes no p
   const said = await say(`merge hostile --from 127.0.0.1:${port} --origin there`)
   expect([said.exitCode, said.lines]).toEqual([1, ['home 3']])
   expect(said.notes).toEqual([
-    'huge was not merged: it would come to more than 64 bits',
-    expect.stringContaining('odd was not merged: up must be a whole number'),
-    'error: counters that were not merged: 2',
+    'failed to merge counter huge: the counter would overflow a signed 64-bit integer',
+    expect.stringContaining(
+      'failed to merge counter odd: up must be a string that contains a non-negative integer',
+    ),
+    'error: failed to merge 2 of 3 counters',
   ])
   const shown = await fetch(`${broker.httpUrl}/v1/counters/hostile/home/parts`)
   expect(await shown.json()).toMatchObject({ imported: { there: own } })

@@ -52,7 +52,7 @@ async function counterAdd(
   const counted = results.filter(({ error }) => error === undefined)
   await show(io, json, counted)
   const failed = results.find(({ error }) => error !== undefined)
-  if (failed !== undefined) throw new CliError(`${failed.name} was not counted: ${failed.error}`)
+  if (failed !== undefined) throw new CliError(`failed to increment counter ${failed.name}: ${failed.error}`)
   return EXIT_OK
 }
 
@@ -108,19 +108,22 @@ async function counterWatch(
 
 /** The `counter` group of commands. */
 export function counterCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('counter').description('counters: sums that a broker keeps')
+  const group = program.command('counter').description('manage durable counters')
   const command = (words: string): Command => withHttpOption(group.command(words))
   const add = withLockOptions(command('add <namespace> <name...>'))
-    .description('add to counters, and show what they come to')
-    .option('--by <number>', 'what is added, also below 0', parseAmount, '1')
-    .option('--idempotency-key <text>', 'the same command with the same key is counted once')
+    .description('increment counters and show their new values')
+    .option('--by <number>', 'amount to add; can be negative', parseAmount, '1')
+    .option(
+      '--idempotency-key <key>',
+      'make retries safe: a repeated command with this key is counted only once',
+    )
     .action((namespace: string, names: string[], options: AddOptions) =>
       wiring.local(add, (io, json) => counterAdd(io, json, namespace, names, options)),
     )
   wiring.example(add, 'millrace counter add web home', 'millrace counter add stock apples --by -4')
   const get = command('get <namespace> <name...>')
-    .description('show counters')
-    .option('--window <length>', 'also what was added in the last 10s, 5m, 1h or 30d')
+    .description('show counter values')
+    .option('--window <duration>', 'also show the amount added in a recent time window, such as 5m')
     .action((namespace: string, names: string[], { window, ...options }: GetOptions) =>
       wiring.local(get, (io, json) =>
         forEach(io, json, names, options, (name) => [
@@ -133,7 +136,7 @@ export function counterCommands(program: Command, wiring: Wiring): void {
   counterListCommand(command, wiring)
   counterSketchCommands(command, wiring)
   const reset = withLockOptions(command('reset <namespace> <name...>'))
-    .description('have counters begin again with 0, and show what they were')
+    .description('reset counters to 0 and show their previous values')
     .action((namespace: string, names: string[], options: ChangeOptions) =>
       wiring.local(reset, (io, json) =>
         forEach(io, json, names, options, (name) => ['POST', counterPath(namespace, name, 'reset')]),
@@ -141,7 +144,7 @@ export function counterCommands(program: Command, wiring: Wiring): void {
     )
   wiring.example(reset, 'millrace counter reset web home')
   const remove = withLockOptions(command('delete <namespace> <name...>'))
-    .description('delete counters, and show what they were')
+    .description('delete counters and show their last values')
     .action((namespace: string, names: string[], options: ChangeOptions) =>
       wiring.local(remove, (io, json) =>
         forEach(io, json, names, options, (name) => ['DELETE', counterPath(namespace, name)]),
@@ -149,7 +152,7 @@ export function counterCommands(program: Command, wiring: Wiring): void {
     )
   wiring.example(remove, 'millrace counter delete web home')
   const watch = command('watch <namespace> <name>')
-    .description('show a counter whenever it has changed')
+    .description("print a counter's value when it changes, at most once per second")
     .action((namespace: string, name: string, options: HttpOption) =>
       wiring.local(watch, (io, json) => counterWatch(io, json, namespace, name, options)),
     )

@@ -36,7 +36,10 @@ async function limitCheck(
 ): Promise<number> {
   const { descriptor, cost, priority, action, for: length, lease } = options
   if ((words.length === 0) === (descriptor === undefined))
-    throw new CliError('say which limits to ask: NAME or NAME=KEY, or --descriptor', EXIT_USAGE)
+    throw new CliError(
+      'specify the limits to check, either as NAME or NAME=KEY arguments or with --descriptor (not both)',
+      EXIT_USAGE,
+    )
   const target = descriptor === undefined ? { levels: words.map(levelOf) } : { descriptor }
   const check = { ...target, cost, priority, action, for: length, lease }
   const answer = await new LimitsClient(io, options).check(check)
@@ -51,32 +54,40 @@ function levelOf(text: string): { readonly name: string; readonly key?: string }
   const equals = text.indexOf('=')
   const name = equals < 0 ? text : text.slice(0, equals)
   if (!isName(name))
-    throw new CliError(`'${name}' is no name of a limit: say NAME, or NAME=KEY such as login=ann`, EXIT_USAGE)
+    throw new CliError(`invalid limit name '${name}': use NAME or NAME=KEY, such as login=ann`, EXIT_USAGE)
   return equals < 0 ? { name } : { name, key: text.slice(equals + 1) }
 }
 
 function verdictText(answer: CheckAnswer): string {
-  const { allowed, error, lease, refused_by: refusedBy = [], retry_after_ms: retryAfterMs } = answer
-  if (error !== undefined) return `${allowed ? 'allowed' : 'refused'}, for want of a better answer: ${error}`
+  const { allowed, error, lease, rejected_by: rejectedBy = [], retry_after_ms: retryAfterMs } = answer
+  if (error !== undefined)
+    return `${allowed ? 'allowed' : 'rejected'} by the on_error fallback because the rate limiter is unavailable: ${error}`
   if (allowed) return `allowed: ${leftText(answer)}${lease === undefined ? '' : `\nlease: ${lease}`}`
-  const when = retryAfterMs === null ? 'it may never pass' : `it may pass in ${formatDuration(retryAfterMs)}`
-  return `refused by ${refusedBy.join(' and ')}: ${leftText(answer)}; ${when}`
+  const when =
+    retryAfterMs === null ? 'a retry cannot succeed at this cost' : `retry in ${formatDuration(retryAfterMs)}`
+  return `rejected by ${rejectedBy.join(' and ')}: ${leftText(answer)}; ${when}`
 }
 
 function leftText({ name, limit, remaining }: CheckAnswer): string {
-  return name === null ? 'no limit counts it' : `${remaining} of ${limit} left in ${name}`
+  return name === null ? 'no limit applies' : `${remaining} of ${limit} remaining in ${name}`
 }
 
 /** The `limit check` command, of which `command` has the name and the options of all its like. */
 export function limitCheckCommand(command: Command, wiring: Wiring): void {
   command
-    .description('ask whether something may pass, and count it; exit code 1 if not')
-    .option('--descriptor <name=text>', 'ask all limits that match this; repeatable', collectPair)
-    .option('--cost <number>', 'how much it uses (default: 1); 0 only looks', parseWhole)
-    .option('--priority <name>', 'the priority of which limits may have a share')
-    .addOption(new Option('--action <name>', 'do something else to the same keys').choices(ACTIONS))
-    .option('--for <length>', 'how long a block lasts: 10m')
-    .option('--lease <text>', 'the place that is released, as a check has told it')
+    .description('check a request against rate limits; exit code 1 if it is rejected')
+    .option(
+      '--descriptor <name=value>',
+      'check every limit that matches this request attribute; repeatable',
+      collectPair,
+    )
+    .option('--cost <number>', 'units to consume; 0 only reads the remaining quota (default: 1)', parseWhole)
+    .option('--priority <name>', 'priority of the request, for limits created with --share')
+    .addOption(
+      new Option('--action <name>', "change the key's usage instead of checking it").choices(ACTIONS),
+    )
+    .option('--for <duration>', 'how long --action block rejects the key, such as 10m')
+    .option('--lease <lease>', 'lease to free with --action release, as returned by an earlier check')
     .action((words: string[], options: CheckOptions) =>
       wiring.local(command, (io, json) => limitCheck(io, json, words, options)),
     )

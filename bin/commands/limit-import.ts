@@ -9,28 +9,30 @@ import type { Wiring } from '../wiring.ts'
 /** The options of `limit import`. */
 interface ImportOptions extends DomainOptions {
   readonly dryRun?: boolean
-  readonly partly?: boolean
+  readonly skipUnsupported?: boolean
 }
 
 /** `limit import`: makes the limits of a configuration of Envoy's ratelimit service. */
 async function limitImport(io: Io, json: boolean, file: string, options: ImportOptions): Promise<number> {
-  const { dryRun = false, partly = false } = options
+  const { dryRun = false, skipUnsupported = false } = options
   const read = envoyLimits(await parsedYaml(file))
   if (typeof read === 'string')
-    throw new CliError(`${file} is no configuration of Envoy’s ratelimit service: ${read}`)
+    throw new CliError(`${file} is not a valid Envoy ratelimit configuration: ${read}`)
   const { rules, problems } = read
   for (const problem of problems)
-    io.note(json ? JSON.stringify({ leftOut: problem }) : `left out: ${problem}`)
-  if (problems.length > 0 && !partly && !dryRun)
-    throw new CliError('nothing was imported; --partly imports the rest')
+    io.note(json ? JSON.stringify({ skipped: problem }) : `unsupported descriptor: ${problem}`)
+  if (problems.length > 0 && !skipUnsupported && !dryRun)
+    throw new CliError(
+      'no limits were imported because some descriptors are unsupported; pass --skip-unsupported to import the others',
+    )
   const domain = options.domain ?? read.domain
   const client = new LimitsClient(io, { ...options, domain })
   for (const rule of rules) {
-    const done = dryRun ? 'would make' : await client.set(rule)
+    const done = dryRun ? 'would create' : await client.set(rule)
     if (json) await io.out(`${JSON.stringify(rule)}\n`)
-    else io.note(`${done} the limit ${rule.name}: ${fieldsOf(rule).join(', ')}`)
+    else io.note(`${done} limit ${rule.name}: ${fieldsOf(rule).join(', ')}`)
   }
-  if (!json) io.note(`${rules.length} ${rules.length === 1 ? 'limit' : 'limits'} in the domain ${domain}`)
+  if (!json) io.note(`${rules.length} ${rules.length === 1 ? 'limit' : 'limits'} in domain ${domain}`)
   return EXIT_OK
 }
 
@@ -48,9 +50,9 @@ async function parsedYaml(file: string): Promise<unknown> {
 /** The `limit import` command, of which `command` has the name and the options of all its like. */
 export function limitImportCommand(command: Command, wiring: Wiring): void {
   command
-    .description('make the limits of a configuration of Envoy’s ratelimit service')
-    .option('--dry-run', 'say what would be made, and change nothing')
-    .option('--partly', 'leave out what cannot be told by these limits')
+    .description('import rate limits from an Envoy ratelimit configuration file')
+    .option('--dry-run', 'show the limits that would be created, without creating them')
+    .option('--skip-unsupported', 'skip descriptors that cannot be converted, instead of failing')
     .action((file: string, options: ImportOptions) =>
       wiring.local(command, (io, json) => limitImport(io, json, file, options)),
     )

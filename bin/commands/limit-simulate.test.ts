@@ -30,25 +30,25 @@ const say = (words: string) => sayTo(broker.port, `limit simulate ${words}`)
 describe('limit simulate', () => {
   it('runs all partitions against a limit, in the order of their times', async () => {
     const said = await say('requests --limit 1 --window 10s --by all')
-    expect(said.notes).toEqual(['would have refused 3 of 6 records, of 1 key'])
-    expect(said.lines).toEqual(['KEY  REFUSED  FIRST', '-          3  2023-11-14T22:13:25.000Z'])
+    expect(said.notes).toEqual(['the limit would have rejected 3 of 6 records, from 1 key'])
+    expect(said.lines).toEqual(['KEY  REJECTED  FIRST', '-           3  2023-11-14T22:13:25.000Z'])
   })
 
   it.each(['value:by.user', 'header:user'])('counts by %s', async (by) => {
     const said = await say(`requests --limit 1 --window 10s --by ${by} --json`)
-    const keys = [{ key: 'ann', refused: 2, firstMs: START_MS + 5_000 }]
-    expect(jsonOf(said)).toEqual([{ topic: 'requests', records: 6, refused: 2, refusedKeys: 1, keys }])
+    const keys = [{ key: 'ann', rejected: 2, firstMs: START_MS + 5_000 }]
+    expect(jsonOf(said)).toEqual([{ topic: 'requests', records: 6, rejected: 2, rejectedKeys: 1, keys }])
   })
 
   it('looks at a part of the topic', async () => {
     const said = await say('requests --limit 1 --window 1h --from @1700000005000 --until @1700000020000')
-    expect(said.notes).toEqual(['would have refused 1 of 3 records, of 1 key'])
+    expect(said.notes).toEqual(['the limit would have rejected 1 of 3 records, from 1 key'])
   })
 
   it.each([
-    ['requests', 2, 'limit is missing'],
-    ['requests --limit 1 --window 1m --by user', 2, 'it must be key, all, header:NAME or value:FIELD'],
-    ['requests --limit 1 --algorithm concurrency', 2, 'concurrency has no history'],
+    ['requests', 2, 'limit is required'],
+    ['requests --limit 1 --window 1m --by user', 2, 'expected key, all, header:NAME or value:FIELD'],
+    ['requests --limit 1 --algorithm concurrency', 2, 'cannot simulate a concurrency limit'],
     ['requets --limit 1 --window 1m', 3, 'did you mean requests?'],
   ])('refuses %s with what to do', async (words, exitCode, message) => {
     const said = await say(words)

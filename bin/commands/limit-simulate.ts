@@ -24,12 +24,15 @@ interface SimulateOptions extends AmountOptions {
   readonly top: number
 }
 
-/** `limit simulate`: runs the history of a topic against a limit, and says who would have been refused. */
+/** `limit simulate`: runs the history of a topic against a limit, and says who would have been rejected. */
 async function limitSimulate(session: Session, topic: string, options: SimulateOptions): Promise<number> {
   const { io, json, cluster } = session
   const { by = keyText, top } = options
   if (options.algorithm === 'concurrency')
-    throw new CliError('a record does not say how long its work took: concurrency has no history', EXIT_USAGE)
+    throw new CliError(
+      'cannot simulate a concurrency limit because records do not show how long each request took; choose another --algorithm',
+      EXIT_USAGE,
+    )
   const definition = ruleOf('simulated', options)
   const nowMs = io.environment.wallMs()
   const from = parseStart(options.from, nowMs)
@@ -38,19 +41,19 @@ async function limitSimulate(session: Session, topic: string, options: SimulateO
   await runTrial(io, historyOf(cluster, topic, from, until), (record) =>
     trial.take(by(record), record.timestampMs),
   )
-  const { checked, refused, refusedKeyCount } = trial
-  const keys = trial.mostRefused(top)
+  const { checked, rejected, rejectedKeyCount } = trial
+  const keys = trial.mostRejected(top)
   if (json) {
     await io.out(
-      `${JSON.stringify({ topic, records: checked, refused, refusedKeys: refusedKeyCount, keys })}\n`,
+      `${JSON.stringify({ topic, records: checked, rejected, rejectedKeys: rejectedKeyCount, keys })}\n`,
     )
     return EXIT_OK
   }
-  const rows = keys.map((one) => [one.key === '' ? '-' : one.key, one.refused, timeText(one.firstMs)])
-  const heading = [{ title: 'KEY', name: true }, { title: 'REFUSED', numeric: true }, { title: 'FIRST' }]
+  const rows = keys.map((one) => [one.key === '' ? '-' : one.key, one.rejected, timeText(one.firstMs)])
+  const heading = [{ title: 'KEY', name: true }, { title: 'REJECTED', numeric: true }, { title: 'FIRST' }]
   if (rows.length > 0) await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
-  const whose = refused === 0 ? '' : `, of ${refusedKeyCount} ${refusedKeyCount === 1 ? 'key' : 'keys'}`
-  io.note(`would have refused ${refused} of ${checked} records${whose}`)
+  const whose = rejected === 0 ? '' : `, from ${rejectedKeyCount} ${rejectedKeyCount === 1 ? 'key' : 'keys'}`
+  io.note(`the limit would have rejected ${rejected} of ${checked} records${whose}`)
   return EXIT_OK
 }
 
@@ -91,7 +94,7 @@ function parseBy(text: string): KeyOf {
   if (part === 'header')
     return ({ headers }) => headers.find(({ key }) => key === name)?.value?.toString() ?? ''
   if (part === 'value') return ({ value }) => fieldText(value, name.split('.'))
-  throw new InvalidArgumentError('it must be key, all, header:NAME or value:FIELD.')
+  throw new InvalidArgumentError('expected key, all, header:NAME or value:FIELD.')
 }
 
 /** A field of a JSON text, by the way to it; '' where there is none. */
@@ -112,15 +115,15 @@ function fieldText(value: Buffer | null, path: readonly string[]): string {
 /** The `limit simulate` command. */
 export function limitSimulateCommand(group: Command, wiring: Wiring): void {
   const command = withAmountOptions(group.command('simulate <topic>'))
-    .description('run the history of a topic against a limit: who would have been refused')
+    .description('replay a topic against a rate limit to see which keys it would reject')
     .option(
-      '--by <what>',
-      'whom a record counts for: key (default), all, header:NAME or value:FIELD',
+      '--by <source>',
+      'what to limit by: key (default), all, header:NAME or value:FIELD (JSON)',
       parseBy,
     )
-    .option('--from <position>', 'where to begin, as consume takes it', 'beginning')
-    .option('--until <position>', 'where to end', 'end')
-    .option('--top <count>', 'show so many keys', parseCount, 20)
+    .option('--from <position>', 'start position, in the same format as consume --from', 'beginning')
+    .option('--until <position>', 'end position', 'end')
+    .option('--top <count>', 'number of keys to show', parseCount, 20)
     .action((topic: string, options: SimulateOptions) =>
       wiring.client(command, (session) => limitSimulate(session, topic, options)),
     )

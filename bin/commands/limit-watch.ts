@@ -6,7 +6,7 @@ import { type DomainOptions, LimitsClient } from '../limits-client.ts'
 import { timeText } from '../record-format.ts'
 import type { Wiring } from '../wiring.ts'
 
-const KINDS = ['allowed', 'near', 'refused', 'shadow'] as const
+const KINDS = ['allowed', 'near', 'rejected', 'shadow'] as const
 
 /** The checks of one second, by what came of them. */
 type Gained = Readonly<Record<(typeof KINDS)[number], number>>
@@ -42,7 +42,7 @@ function gainedOf(counts: LimitCounts, before: LimitCounts | undefined): Gained 
   return {
     allowed: gained('allowed'),
     near: gained('near'),
-    refused: gained('refused'),
+    rejected: gained('rejected'),
     shadow: gained('shadow'),
   }
 }
@@ -55,7 +55,7 @@ function textOf(atMs: number, name: string, gained: Gained): string {
 /** The `limit watch` command, of which `command` has the name and the options of all its like. */
 export function limitWatchCommand(command: Command, wiring: Wiring): void {
   command
-    .description('show each second what limits allow and refuse')
+    .description('print the number of allowed and rejected checks every second')
     .action((options: DomainOptions) => wiring.local(command, (io, json) => limitWatch(io, json, options)))
   wiring.example(command, 'millrace limit watch')
 }

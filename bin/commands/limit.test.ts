@@ -22,21 +22,26 @@ afterAll(() => broker.stop())
 const say = (words: string) => sayTo(broker.port, `limit ${words} --http ${broker.httpUrl}`)
 
 describe('millrace limit', () => {
+  it.each(['leaky_bucket', 'sliding_window'])('accepts the algorithm %s', async (name) => {
+    const { notes } = await say(`set ${name} --algorithm ${name} --limit 2 --window 1h --domain aliases`)
+    expect(notes).toEqual([`created limit ${name}: algorithm ${name}, limit 2, window 1h`])
+  })
+
   it('makes limits, lists and describes them, and takes them away', async () => {
     const own = (words: string) => say(`${words} --domain own`)
     expect((await own('list')).notes).toEqual(['no limits'])
     const made = await own('set login --limit 3 --window 1h')
     expect([made.exitCode, made.notes]).toEqual([
       0,
-      ['made the limit login: algorithm token_bucket, limit 3, window 1h'],
+      ['created limit login: algorithm token_bucket, limit 3, window 1h'],
     ])
     await own('set jobs --algorithm concurrency --limit 2 --lease 1m --match team=* --share low=0.5')
     await own('check login=ann --cost 3')
     await own('check login=ann')
     expect((await own('list')).lines).toEqual([
-      'NAME   LIMIT  WINDOW  ALGORITHM     ALLOWED  REFUSED  SHADOW  KEYS',
-      'login      3  1h      token_bucket        1        1       0     1',
-      'jobs       2  -       concurrency         0        0       0     0',
+      'NAME   LIMIT  WINDOW  ALGORITHM     ALLOWED  REJECTED  SHADOW  KEYS',
+      'login      3  1h      token_bucket        1         1       0     1',
+      'jobs       2  -       concurrency         0         0       0     0',
     ])
     expect((await own('describe jobs')).lines).toEqual([
       'jobs',
@@ -45,16 +50,13 @@ describe('millrace limit', () => {
       '  lease 1m',
       '  match team=*',
       '  shares low=0.5',
-      '  allowed 0, of which 0 with less than a fifth left',
+      '  allowed 0 (0 with less than 20% of the limit remaining)',
       '  rejected 0',
-      '  known keys 0',
+      '  tracked keys 0',
     ])
-    expect((await own('set login --limit 5 --window 1h')).notes[0]).toContain('changed the limit login')
+    expect((await own('set login --limit 5 --window 1h')).notes[0]).toContain('replaced limit login')
     expect(jsonOf(await own('describe login --json'))).toMatchObject([{ limit: 5, counts: { rejected: 1 } }])
-    expect((await own('delete login jobs')).notes).toEqual([
-      'deleted the limit login',
-      'deleted the limit jobs',
-    ])
+    expect((await own('delete login jobs')).notes).toEqual(['deleted limit login', 'deleted limit jobs'])
     expect(jsonOf(await own('list --json'))).toEqual([])
   })
 
@@ -62,16 +64,16 @@ describe('millrace limit', () => {
     await say('set per-user --limit 2 --window 1h --match user=*')
     await say('set all --limit 10 --window 1h')
     const allowed = await say('check all per-user=ann --cost 2')
-    expect([allowed.exitCode, allowed.lines]).toEqual([0, ['allowed: 0 of 2 left in per-user']])
+    expect([allowed.exitCode, allowed.lines]).toEqual([0, ['allowed: 0 of 2 remaining in per-user']])
     const rejected = await say('check --descriptor user=ann')
     expect(rejected.exitCode).toBe(1)
-    expect(rejected.out).toMatch(/^rejected by per-user: 0 of 2 left in per-user; it may pass in [\dm]+s\n$/)
-    expect((await say('check per-user=ann --cost 3')).out).toContain('it may never pass')
-    expect((await say('check --descriptor path=/')).lines).toEqual(['allowed: no limit counts it'])
+    expect(rejected.out).toMatch(/^rejected by per-user: 0 of 2 remaining in per-user; retry in [\dm]+s\n$/)
+    expect((await say('check per-user=ann --cost 3')).out).toContain('a retry cannot succeed at this cost')
+    expect((await say('check --descriptor path=/')).lines).toEqual(['allowed: no limit applies'])
     const reset = await say('check per-user=ann --action reset')
-    expect([reset.exitCode, reset.lines]).toEqual([0, ['2 of 2 left in per-user']])
+    expect([reset.exitCode, reset.lines]).toEqual([0, ['2 of 2 remaining in per-user']])
     const block = await say('check per-user=ann --action block --for 10m')
-    expect([block.exitCode, block.lines]).toEqual([0, ['0 of 2 left in per-user']])
+    expect([block.exitCode, block.lines]).toEqual([0, ['0 of 2 remaining in per-user']])
     expect(jsonOf(await say('check per-user=ann --json'))).toMatchObject([{ allowed: false, status: 429 }])
   })
 
@@ -79,12 +81,12 @@ describe('millrace limit', () => {
     const own = (words: string) => say(`${words} --domain top`)
     await own('set login --limit 3 --window 1h')
     expect((await own('top login')).notes).toEqual([
-      expect.stringMatching(/^no key was allowed anything in the last 1m/),
+      expect.stringMatching(/^no requests were allowed in the last 1m/),
     ])
     for (const check of ['ann', 'bob --cost 3', 'bob', 'bob']) await own(`check login=${check}`)
     const top = await own('top login')
-    expect(top.lines).toEqual(['KEY  USED  REFUSED', 'bob     3        2', 'ann     1        0'])
-    expect(top.notes).toEqual([expect.stringMatching(/^in the last [12]m/)])
+    expect(top.lines).toEqual(['KEY  USED  REJECTED', 'bob     3         2', 'ann     1         0'])
+    expect(top.notes).toEqual([expect.stringMatching(/^totals for the last [12]m/)])
     expect(jsonOf(await own('top login --by rejected --json'))).toEqual([
       { key: 'bob', used: 3, rejected: 2 },
     ])
@@ -100,22 +102,22 @@ describe('millrace limit', () => {
   })
 
   it.each([
-    ['set a', 2, 'limit is missing'],
-    ['set a --limit 3', 2, 'window is missing: a length such as 1m'],
+    ['set a', 2, 'limit is required'],
+    ['set a --limit 3', 2, 'window is required: a duration such as 1m'],
     ['set a --limit many --window 1m', 2, 'expected an integer'],
     ['set a --limit 3 --window 1m --algorithm magic', 2, 'Allowed choices are token_bucket'],
-    ['set a --limit 3 --window 1m --share low=2', 2, 'it must be a number from 0 to 1'],
-    ['set __proto__ --limit 3 --window 1m', 2, 'the name of a limit must have'],
+    ['set a --limit 3 --window 1m --share low=2', 2, 'with a fraction from 0 to 1'],
+    ['set __proto__ --limit 3 --window 1m', 2, 'the limit name must have'],
     ['set a --limit 3 --window 1m --domain ..', 2, 'domain must have'],
-    ['describe ..', 2, 'the name of a limit must have'],
+    ['describe ..', 2, "invalid limit name '..': the name must have"],
     ['top knwon', 3, 'did you mean known?'],
     ['top known --by name', 2, 'Allowed choices are used, rejected'],
-    ['delete knwon', 3, 'there is no limit knwon; did you mean known?'],
-    ['check', 2, 'say which limits to ask'],
-    ['check known --descriptor a=b', 2, 'say which limits to ask'],
-    ['check known --action block', 2, 'block needs it'],
+    ['delete knwon', 3, 'limit knwon does not exist; did you mean known?'],
+    ['check', 2, 'specify the limits to check'],
+    ['check known --descriptor a=b', 2, 'specify the limits to check'],
+    ['check known --action block', 2, 'the action "block" requires a "for" duration'],
     ['check knwon', 3, 'did you mean known?'],
-    ['check known:ann', 2, "'known:ann' is no name of a limit: say NAME, or NAME=KEY"],
+    ['check known:ann', 2, "invalid limit name 'known:ann': use NAME or NAME=KEY"],
   ])('refuses %s with what to do', async (words, exitCode, message) => {
     await say('set known --limit 1 --window 1m')
     const said = await say(words)
@@ -148,7 +150,9 @@ describe('limit watch', () => {
     const other = await inTime(MemoryBroker.start({ 'http.listener': '127.0.0.1:0' }, around))
     const http = other.httpUrl.replace('http://', '')
     const ask = (words: string) => inTime(sayTo(other.port, `limit ${words} --http ${http}`))
-    expect((await ask('watch')).notes).toEqual(['error: there are no limits to watch: make one first'])
+    expect((await ask('watch')).notes).toEqual([
+      'error: there are no rate limits to watch; create a limit first',
+    ])
     await ask('set idle --limit 3 --window 1h')
     await ask('set login --limit 3 --window 1h')
     await ask('check login')
@@ -205,23 +209,22 @@ descriptors:
 
   it('makes the limits of Envoy’s configuration in its domain', async () => {
     writeFileSync(file, TEXT)
-    const line =
-      'the limit remote_address: algorithm fixed_window, limit 10, window 1s, match remote_address=*'
+    const line = 'limit remote_address: algorithm fixed_window, limit 10, window 1s, match remote_address=*'
     const dry = await say(`import ${file} --dry-run`)
-    expect(dry.notes).toEqual([`would make ${line}`, '1 limit in the domain edge'])
+    expect(dry.notes).toEqual([`would create ${line}`, '1 limit in domain edge'])
     expect((await say('list --domain edge')).notes).toEqual(['no limits'])
-    expect((await say(`import ${file}`)).notes[0]).toBe(`made ${line}`)
+    expect((await say(`import ${file}`)).notes[0]).toBe(`created ${line}`)
     const asked = await say('check --descriptor remote_address=10.0.0.1 --domain edge')
-    expect(asked.lines).toEqual(['allowed: 9 of 10 left in remote_address'])
+    expect(asked.lines).toEqual(['allowed: 9 of 10 remaining in remote_address'])
   })
 
   it('changes nothing where a part cannot be told, unless it is told to', async () => {
     writeFileSync(file, `${TEXT.replace('edge', 'part')}  - { key: a, rate_limit: { unit: blink } }\n`)
     const rejected = await say(`import ${file}`)
     expect(rejected.exitCode).toBe(1)
-    expect(rejected.notes[0]).toContain('left out: a: its unit must be one of')
+    expect(rejected.notes[0]).toContain('unsupported descriptor: a: rate_limit.unit must be one of')
     expect((await say('list --domain part')).notes).toEqual(['no limits'])
-    expect((await say(`import ${file} --partly`)).exitCode).toBe(0)
+    expect((await say(`import ${file} --skip-unsupported`)).exitCode).toBe(0)
     expect(jsonOf(await say('list --domain part --json'))).toHaveLength(1)
   })
 
@@ -230,6 +233,8 @@ descriptors:
     expect((await say(`import ${file}`)).notes[0]).toContain(`cannot read ${file}: `)
     expect((await say('import nowhere.yaml')).notes[0]).toContain('cannot read nowhere.yaml: ENOENT')
     writeFileSync(file, 'a: b')
-    expect((await say(`import ${file}`)).notes[0]).toContain('it has no domain with descriptors')
+    expect((await say(`import ${file}`)).notes[0]).toContain(
+      'the file must contain a domain and a list of descriptors',
+    )
   })
 })

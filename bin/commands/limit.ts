@@ -22,7 +22,7 @@ async function limitSet(
   const rule = ruleOf(name, options)
   const done = await new LimitsClient(io, options).set(rule)
   if (json) await io.out(`${JSON.stringify(rule)}\n`)
-  else io.note(`${done} the limit ${name}: ${fieldsOf(rule).join(', ')}`)
+  else io.note(`${done} limit ${name}: ${fieldsOf(rule).join(', ')}`)
   return EXIT_OK
 }
 
@@ -43,7 +43,7 @@ async function limitList(io: Io, json: boolean, options: DomainOptions): Promise
     { title: 'WINDOW' },
     { title: 'ALGORITHM' },
     { title: 'ALLOWED', numeric: true },
-    { title: 'REFUSED', numeric: true },
+    { title: 'REJECTED', numeric: true },
     { title: 'SHADOW', numeric: true },
     { title: 'KEYS', numeric: true },
   ]
@@ -53,7 +53,7 @@ async function limitList(io: Io, json: boolean, options: DomainOptions): Promise
     window,
     algorithm,
     counts.allowed,
-    counts.refused,
+    counts.rejected,
     counts.shadow,
     counts.keys,
   ])
@@ -86,7 +86,7 @@ async function limitDelete(
   for (const name of names) {
     const limit = await client.delete(name)
     if (json) await io.out(`${JSON.stringify(limit)}\n`)
-    else io.note(`deleted the limit ${name}`)
+    else io.note(`deleted limit ${name}`)
   }
   return EXIT_OK
 }
@@ -98,26 +98,27 @@ async function inTurn<T>(names: readonly string[], ask: (name: string) => Promis
 }
 
 function textOf({ counts, ...rule }: ShownLimit): string {
-  const { allowed, near, refused, shadow, keys, evicted } = counts
+  const { allowed, near, rejected, shadow, keys, evicted } = counts
   const lines = [
     rule.name,
     ...fieldsOf(rule).map((field) => `  ${field}`),
-    `  allowed ${allowed}, of which ${near} with less than a fifth left`,
-    `  refused ${refused}${rule.shadow === true ? `, and would have refused ${shadow}` : ''}`,
-    `  known keys ${keys}${evicted === 0 ? '' : `; ${evicted} had to make room for others`}`,
+    `  allowed ${allowed} (${near} with less than 20% of the limit remaining)`,
+    `  rejected ${rejected}${rule.shadow === true ? ` (shadow mode: would have rejected ${shadow})` : ''}`,
+    `  tracked keys ${keys}${evicted === 0 ? '' : ` (${evicted} evicted)`}`,
   ]
   return `${lines.join('\n')}\n`
 }
 
 /** The `limit` group of commands. */
 export function limitCommands(program: Command, wiring: Wiring): void {
-  const group = program
-    .command('limit')
-    .description('rate limits: who may do how much, as a broker counts it')
+  const group = program.command('limit').description('manage rate limits')
   const command = (words: string): Command =>
-    withHttpOption(group.command(words)).option('--domain <name>', 'limits with names of their own')
+    withHttpOption(group.command(words)).option(
+      '--domain <name>',
+      'domain (namespace) of the limits; if omitted, the domain named default',
+    )
   const set = withRuleOptions(command('set <name>'))
-    .description('make a limit, or put another in its place')
+    .description('create or replace a rate limit')
     .action((name: string, options: RuleOptions & DomainOptions) =>
       wiring.local(set, (io, json) => limitSet(io, json, name, options)),
     )
@@ -129,17 +130,17 @@ export function limitCommands(program: Command, wiring: Wiring): void {
   )
   const list = command('list')
     .alias('ls')
-    .description('list all limits')
+    .description('list rate limits with their allowed and rejected counts')
     .action((options: DomainOptions) => wiring.local(list, (io, json) => limitList(io, json, options)))
   wiring.example(list, 'millrace limit list')
   const describe = command('describe [name...]')
-    .description('show all about limits')
+    .description('show the definition and statistics of rate limits')
     .action((names: string[], options: DomainOptions) =>
       wiring.local(describe, (io, json) => limitDescribe(io, json, names, options)),
     )
   wiring.example(describe, 'millrace limit describe login')
   const remove = command('delete <name...>')
-    .description('take limits away')
+    .description('delete rate limits and their recorded usage')
     .action((names: string[], options: DomainOptions) =>
       wiring.local(remove, (io, json) => limitDelete(io, json, names, options)),
     )

@@ -72,11 +72,11 @@ it('limits of one connection are asked together, and one that is not there, or a
   expect(told).toEqual([
     expect.objectContaining({ remaining: 4 }),
     expect.objectContaining({ remaining: 0 }),
-    'there is no limit none',
-    'a key is a text of at most 256 characters',
-    expect.stringContaining('a cost is a whole number'),
-    expect.stringContaining('for must be a length such as 10s or 1h'),
-    expect.stringContaining('lease must be what a check was answered'),
+    'limit none does not exist',
+    'the rate limit key must be a string of at most 256 characters',
+    expect.stringContaining('cost must be an integer'),
+    expect.stringContaining('for must be a duration such as 10s or 1h'),
+    expect.stringContaining('lease must be the lease string returned by an earlier check'),
     expect.objectContaining({ remaining: 3 }),
   ])
 })

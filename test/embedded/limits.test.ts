@@ -62,8 +62,8 @@ it.each(['leased', 'eventual'])(
     expect(allowed).toBeGreaterThanOrEqual(600)
     if (mode === 'leased') expect(allowed).toBe(600)
     let counts = await countsOfAll()
-    while (counts['allowed']! + counts['refused']! < statuses.length) counts = await countsOfAll()
-    expect(counts).toMatchObject({ allowed, refused: statuses.length - allowed })
+    while (counts['allowed']! + counts['rejected']! < statuses.length) counts = await countsOfAll()
+    expect(counts).toMatchObject({ allowed, rejected: statuses.length - allowed })
     await cluster.close()
   },
 )
@@ -79,7 +79,7 @@ it('the program of docs/guides/rate-limiting.md asks a broker, and ends by itsel
   // Inside the package, so that its name means itself.
   const file = join(testDirectory(join(packageRoot, 'dist')), name!)
   writeFileSync(file, code!.replace('http://127.0.0.1:9644', url))
-  expect((await run(process.execPath, [file])).stdout).toBe('come in\n')
-  expect((await run(process.execPath, [file])).stdout).toMatch(/^come again in \d+ s\n$/)
+  expect((await run(process.execPath, [file])).stdout).toBe('allowed\n')
+  expect((await run(process.execPath, [file])).stdout).toMatch(/^rejected, retry in \d+ s\n$/)
   await broker.close()
 })

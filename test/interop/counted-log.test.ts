@@ -22,7 +22,7 @@ it.skipIf(kcat.missing)(
     const directory = testDirectory()
     await writeFile(join(directory, 'access.log'), LOG.join(''))
     const [, section] = readFileSync(join(packageRoot, 'docs/guides/counters.md'), 'utf8').split(
-      '### The log of a web',
+      '### Example: count a web',
     )
     const blocks = [...section!.matchAll(/^```sh\n(.*?)^```/gms)].slice(0, 2)
     const commands = blocks.map(([, lines]) => lines!.replace(/^millrace counter .*\n/gm, '')).join('')

@@ -8,7 +8,7 @@ import { LOG_LIMIT_MAX, LogMeter } from './log-meter.ts'
 import type { Meter } from './meter.ts'
 import { evenWindows, WindowMeter } from './window-meter.ts'
 
-export const ALGORITHMS = [
+const BASE_ALGORITHMS = [
   'token_bucket',
   'gcra',
   'fixed_window',
@@ -16,27 +16,48 @@ export const ALGORITHMS = [
   'sliding_counter',
   'concurrency',
 ] as const
-type Algorithm = (typeof ALGORITHMS)[number]
+type Algorithm = (typeof BASE_ALGORITHMS)[number]
 
-/** A limit as a user describes it; see docs/guides/rate-limiting.md. */
+/** Common names for existing algorithms. A definition keeps the name it was given; `algorithmOf` resolves it. */
+const ALIASES = { leaky_bucket: 'gcra', sliding_window: 'sliding_counter' } as const
+type Alias = keyof typeof ALIASES
+
+/** Every algorithm name that a definition accepts. */
+export const ALGORITHMS: readonly (Algorithm | Alias)[] = [
+  ...BASE_ALGORITHMS,
+  ...(Object.keys(ALIASES) as Alias[]),
+]
+
+/** Returns the algorithm that implements a definition, with the default and aliases resolved. */
+export function algorithmOf({ algorithm = 'token_bucket' }: Partial<LimitDefinition>): Algorithm {
+  return algorithm in ALIASES ? ALIASES[algorithm as Alias] : (algorithm as Algorithm)
+}
+
+/** The definition of a rate limit. See docs/guides/rate-limiting.md. */
 export interface LimitDefinition {
-  /** `token_bucket` if not said. */
-  readonly algorithm?: Algorithm
-  /** The most that may be used in each window, or at once. */
+  /**
+   * The algorithm. Default: `token_bucket`.
+   * `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`.
+   */
+  readonly algorithm?: Algorithm | Alias
+  /** Units allowed per window, or the number of slots for `concurrency`. */
   readonly limit: number
-  /** A length such as `10s` or `1m`; for `fixed_window` also a `day`, `week`, `month` or `year` of the calendar. */
+  /** A duration such as `10s` or `1m`. `fixed_window` also accepts a calendar `day`, `week`, `month` or `year`. */
   readonly window?: string
-  /** The most that a `token_bucket` (`limit` if not said) or `gcra` (1) lets pass at once. */
+  /** The maximum burst. Default: `limit` for `token_bucket`, 1 for `leaky_bucket` and `gcra`. */
   readonly burst?: number
-  /** The time zone of a calendar's window, by its IANA name; UTC if not said. */
+  /** The IANA time zone of a calendar window. Default: `UTC`. */
   readonly zone?: string
-  /** The number of parts that a `sliding_counter` counts by; 60 if not said. */
+  /** The number of sub-windows in a `sliding_window` or `sliding_counter`. Default: 60. */
   readonly parts?: number
-  /** Whether a `sliding_counter` may be off by a little (`interpolate`, if not said), or never lets too much pass. */
+  /**
+   * How a sliding window counts its oldest sub-window: proportionally (`interpolate`, the default), or in
+   * full (`conservative`), which never exceeds the limit.
+   */
   readonly rounding?: Rounding
-  /** The length after which a place of `concurrency` is free again though nobody has released it. */
+  /** For `concurrency`: the duration after which an unreleased slot is freed, such as `30s`. */
   readonly lease?: string
-  /** The most keys whose use is kept; 100,000 if not said. */
+  /** The maximum number of keys to track. Default: 100,000. */
   readonly keys?: number
 }
 
@@ -50,7 +71,7 @@ const PARTS_DEFAULT = 60
 export const LENGTH = /^([1-9]\d{0,8})(ms|s|m|h|d)$/
 const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const
 const LENGTH_MS_MAX = 366 * UNIT_MS.d
-const LENGTH_FORM = 'be a length such as 500ms, 10s, 1m, 1h or 1d, up to 366d'
+const LENGTH_FORM = 'be a duration such as 500ms, 10s, 1m, 1h or 1d, up to 366d'
 
 /** The check of one field that comes from outside. */
 interface Field {
@@ -66,7 +87,7 @@ export type Fields<Name extends string> = { readonly [Key in Name]: Field }
 export function wholeNumber(min: number, max: number): Field {
   return {
     isRight: (value) => Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max,
-    form: `be a whole number from ${min} to ${max}`,
+    form: `be an integer from ${min} to ${max}`,
   }
 }
 
@@ -83,12 +104,12 @@ export const LIMIT_FIELDS: Fields<keyof LimitDefinition> = {
   limit: wholeNumber(1, AMOUNT_MAX),
   window: {
     isRight: (value) => lengthMs(value) !== null || CALENDAR_UNITS.includes(value as CalendarUnit),
-    form: `${LENGTH_FORM}, or for fixed_window day, week, month or year`,
+    form: `${LENGTH_FORM} (fixed_window also accepts day, week, month or year)`,
   },
   burst: wholeNumber(1, AMOUNT_MAX),
   zone: {
     isRight: (value) => typeof value === 'string' && isTimeZone(value),
-    form: 'be the name of a time zone, such as Europe/Berlin',
+    form: 'be an IANA time zone name, such as Europe/Berlin',
   },
   parts: wholeNumber(2, 120),
   rounding: oneOf(['interpolate', 'conservative']),
@@ -98,14 +119,14 @@ export const LIMIT_FIELDS: Fields<keyof LimitDefinition> = {
 
 /** The first thing that is wrong with the fields of `value`, as a sentence for whoever wrote it; null: each by itself is right. */
 export function fieldProblem(value: unknown, fields: Fields<string>): string | null {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return 'it must be a JSON object'
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return 'expected a JSON object'
   // Without a pair for each of them: there may be very many.
   for (const name of Object.keys(value)) {
     const given: unknown = (value as Readonly<Record<string, unknown>>)[name]
     if (!Object.hasOwn(fields, name))
-      return `there is no field ${shown(name)}: there are ${Object.keys(fields).join(', ')}`
+      return `unknown field ${shown(name)}; valid fields: ${Object.keys(fields).join(', ')}`
     const { form, isRight } = fields[name]!
-    if (!isRight(given)) return `${name} must ${form}; it is ${shown(given)}`
+    if (!isRight(given)) return `${name} must ${form}; got ${shown(given)}`
   }
   return null
 }
@@ -113,25 +134,27 @@ export function fieldProblem(value: unknown, fields: Fields<string>): string | n
 /** A value from outside, as far as a message needs it. */
 function shown(value: unknown): string {
   const isJson = typeof value === 'object' || typeof value === 'string'
-  const text = isJson ? (jsonText(value) ?? 'nested too deeply') : String(value)
+  const text = isJson ? (jsonText(value) ?? 'a value that is nested too deeply') : String(value)
   return text.length <= 60 ? text : `${text.slice(0, 60)}…`
 }
 
 /** The first field that does not go with the others, as a sentence; null: they are a limit. Each by itself has to be right. */
 export function limitProblem(definition: Partial<LimitDefinition>): string | null {
-  const { algorithm = 'token_bucket', limit, window, zone } = definition
-  if (limit === undefined) return 'limit is missing: the most that may be used'
+  const { limit, window, zone } = definition
+  const algorithm = algorithmOf(definition)
+  const name = definition.algorithm ?? algorithm
+  if (limit === undefined) return 'limit is required: the number of units to allow, such as 100'
   const length = algorithm === 'concurrency' ? 'lease' : 'window'
-  if (definition[length] === undefined) return `${length} is missing: a length such as 1m`
+  if (definition[length] === undefined) return `${length} is required: a duration such as 1m`
   const isCalendar = window !== undefined && lengthMs(window) === null
   if (isCalendar && algorithm !== 'fixed_window')
-    return `window must be a length such as 1d: ${algorithm} knows no calendar`
-  if (zone !== undefined && !isCalendar) return 'zone goes with a window of day, week, month or year'
+    return `window must be a duration such as 1d for ${name}; only fixed_window supports calendar windows`
+  if (zone !== undefined && !isCalendar) return 'zone requires a calendar window: day, week, month or year'
   for (const [field, algorithms] of Object.entries(ONLY_FOR))
     if (definition[field as keyof LimitDefinition] !== undefined && !algorithms.includes(algorithm))
-      return `${field} does not go with ${algorithm}, but with ${algorithms.join(' and ')}`
+      return `${field} is not valid with the ${name} algorithm; it applies only to ${ALGORITHMS.filter((one) => algorithms.includes(algorithmOf({ algorithm: one }))).join(', ')}`
   const limitMax = LIMIT_MAX[algorithm] ?? AMOUNT_MAX
-  if (limit > limitMax) return `limit must be at most ${limitMax} for ${algorithm}`
+  if (limit > limitMax) return `limit must be at most ${limitMax} for the ${name} algorithm; got ${limit}`
   return null
 }
 
@@ -146,7 +169,7 @@ const ONLY_FOR: Readonly<Record<string, readonly string[]>> = {
   parts: ['sliding_counter'],
   rounding: ['sliding_counter'],
   lease: ['concurrency'],
-  window: ALGORITHMS.filter((algorithm) => algorithm !== 'concurrency'),
+  window: BASE_ALGORITHMS.filter((algorithm) => algorithm !== 'concurrency'),
 }
 
 /** The length of a limit's window in ms; null where the calendar says it, or there is none. */
@@ -164,10 +187,10 @@ export function lengthMs(text: unknown): number | null {
 
 /** The arithmetic of a limit in which there is no problem. `debtMax`: how far a bucket can be in debt; see BucketMeter. */
 export function meterOf(definition: LimitDefinition, debtMax?: number): Meter {
-  const { algorithm = 'token_bucket', limit, window, burst, zone = 'UTC' } = definition
+  const { limit, window, burst, zone = 'UTC' } = definition
   const { parts = PARTS_DEFAULT, rounding = 'interpolate' } = definition
   const windowMs = lengthMs(window) ?? 0
-  switch (algorithm) {
+  switch (algorithmOf(definition)) {
     case 'token_bucket':
       return new BucketMeter(limit, windowMs, burst ?? limit, debtMax)
     case 'gcra':

@@ -33,14 +33,14 @@ export interface Meter {
   release?(row: Row, lease: number, nowMs: number): boolean
 }
 
-/** The answer to whoever asks whether a limit lets something pass. */
+/** The result of a rate limit check. */
 export interface Verdict {
   readonly allowed: boolean
-  /** The part of the limit that is left after it. */
+  /** The units remaining after this check. */
   readonly remaining: number
-  /** ms until more is left than now; 0 where nothing is used. */
+  /** Milliseconds until the remaining quota next increases; 0 if no quota is in use. */
   readonly resetMs: number
-  /** ms until the same may pass; 0 where it was allowed, Infinity where it never will. */
+  /** Milliseconds until the same check can be allowed: 0 if it was allowed, `Infinity` if it never can be. */
   readonly retryAfterMs: number
 }
 

@@ -13,10 +13,10 @@ interface Addition {
 }
 
 const FIELDS: Fields<keyof Addition> = {
-  name: { isRight: (value) => typeof value === 'string', form: 'be a text' },
+  name: { isRight: (value) => typeof value === 'string', form: 'be a string' },
   by: {
     isRight: (value) => amountOf(value) !== null,
-    form: 'be a whole number of at most 64 bits, as a text where it has more than 15 digits',
+    form: 'be a signed 64-bit integer (send it as a string if it has more than 15 digits)',
   },
   get: { isRight: (value) => typeof value === 'boolean', form: 'be true or false' },
 }
@@ -28,11 +28,11 @@ export function readAdditions(body: unknown): readonly Addition[] | string {
     return typeof addition === 'string' ? addition : [addition]
   }
   if (body.length === 0 || body.length > ADDITIONS_MAX)
-    return `a list must have 1 to ${ADDITIONS_MAX} additions; it has ${body.length}`
+    return `a batch must contain 1 to ${ADDITIONS_MAX} increments; got ${body.length}`
   const additions: Addition[] = []
   for (const one of body as unknown[]) {
     const addition = additionOf(one)
-    if (typeof addition === 'string') return `addition ${additions.length}: ${addition}`
+    if (typeof addition === 'string') return `increment at index ${additions.length}: ${addition}`
     additions.push(addition)
   }
   return additions
@@ -42,7 +42,7 @@ function additionOf(body: unknown): Addition | string {
   const problem = fieldProblem(body, FIELDS)
   if (problem !== null) return problem
   const { name, by = 1, get = false } = body as { name?: string; by?: unknown; get?: boolean }
-  if (name === undefined) return 'name is missing: the counter that is meant'
+  if (name === undefined) return 'name is required: the name of the counter to increment'
   if (!COUNTER_NAME.test(name)) return COUNTER_NAME_FORM
   return { name, by: amountOf(by)!, get }
 }

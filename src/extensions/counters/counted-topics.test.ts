@@ -86,7 +86,7 @@ it('a topic is counted from its beginning where that is switched on later, and n
   expect((await set('true')).exitCode).toBe(0)
   expect(await valueIn('later', 'home')).toBe('3')
   const passedOver = async () =>
-    (await Scrape.of(broker.httpUrl)).value('millrace_counter_passed_over_total', {})
+    (await Scrape.of(broker.httpUrl)).value('millrace_counter_skipped_records_total', {})
   expect(await passedOver()).toBe(1)
   await set('false')
   await say('later', ['home', 'home many'])

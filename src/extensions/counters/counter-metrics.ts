@@ -3,7 +3,7 @@ import type { SystemMetric } from '../../machine/system/system-metric.ts'
 /** The name of the metric of additions. */
 export const ADDITIONS = 'millrace_counter_additions_total'
 /** The name of the metric of records that were not counted. */
-export const PASSED_OVER = 'millrace_counter_passed_over_total'
+export const PASSED_OVER = 'millrace_counter_skipped_records_total'
 /** The name of the metric of sketches. */
 export const SKETCHES = 'millrace_counter_sketches'
 
@@ -12,24 +12,24 @@ export const COUNTER_METRICS: readonly SystemMetric[] = [
     name: 'millrace_counters',
     type: 'gauge',
     labels: ['namespace'],
-    help: 'Counters.',
+    help: 'Number of counters in the namespace.',
   },
   {
     name: ADDITIONS,
     type: 'counter',
     labels: ['namespace'],
-    help: 'Additions that were counted.',
+    help: 'Increments applied to counters.',
   },
   {
     name: PASSED_OVER,
     type: 'counter',
     labels: [],
-    help: 'Records of topics that count which could not be counted.',
+    help: 'Records in topics with counter.enable=true that were skipped because they could not be counted.',
   },
   {
     name: SKETCHES,
     type: 'gauge',
     labels: ['kind'],
-    help: 'Sketches that belong to counters.',
+    help: 'Sketches (distinct count, top-k, quantile) held for counters.',
   },
 ]

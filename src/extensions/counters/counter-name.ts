@@ -4,9 +4,9 @@ import { COUNTER_NAME } from '../../protocol/increment.ts'
 /** As topics are named, since the namespace of what a topic counts is its name. */
 export const NAMESPACE = /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,249}$/
 const NAMESPACE_FORM =
-  'a namespace must have 1 to 249 letters, digits, dots, hyphens and underscores, as a topic has'
+  'a counter namespace must be a valid topic name: 1 to 249 letters, digits, dots, hyphens or underscores'
 export const COUNTER_NAME_FORM =
-  'the name of a counter must have 1 to 200 characters, none of them a control character or half of one, and be neither . nor ..'
+  'a counter name must have 1 to 200 valid Unicode characters, contain no control characters, and not be "." or ".."'
 
 /** The machines among which counters are shared out, for good: with another number they would change theirs. */
 export const MACHINE_COUNT = 4

@@ -43,7 +43,7 @@ describe('counters over HTTP', () => {
       results: [
         { name: 'a', value: '2' },
         { name: 'b/ü' },
-        { name: 'b/ü', error: 'it would come to more than 64 bits' },
+        { name: 'b/ü', error: 'the counter would overflow a signed 64-bit integer' },
         { name: 'a', value: '3' },
       ],
     })
@@ -100,17 +100,17 @@ describe('counters over HTTP', () => {
   })
 
   it.each([
-    ['POST', 'a', { by: 1 }, 'name is missing'],
-    ['POST', 'a', { name: '..' }, 'the name of a counter must have'],
-    ['POST', 'a', { name: 'a', by: 1.5 }, 'by must be a whole number of at most 64 bits'],
-    ['POST', 'a', { name: 'a', by: '9223372036854775808' }, 'by must be a whole number'],
-    ['POST', 'a', [{ name: 'a' }, { name: 'a', times: 2 }], 'addition 1: there is no field "times"'],
-    ['POST', 'a', [], 'a list must have 1 to 1000 additions; it has 0'],
-    ['POST', 'a%20b', { name: 'a' }, 'a namespace must have'],
-    ['POST', 'a', { name: '\ud83d' }, 'none of them a control character or half of one'],
+    ['POST', 'a', { by: 1 }, 'name is required'],
+    ['POST', 'a', { name: '..' }, 'a counter name must have'],
+    ['POST', 'a', { name: 'a', by: 1.5 }, 'by must be a signed 64-bit integer'],
+    ['POST', 'a', { name: 'a', by: '9223372036854775808' }, 'by must be a signed 64-bit integer'],
+    ['POST', 'a', [{ name: 'a' }, { name: 'a', times: 2 }], 'increment at index 1: unknown field "times"'],
+    ['POST', 'a', [], 'a batch must contain 1 to 1000 increments; got 0'],
+    ['POST', 'a%20b', { name: 'a' }, 'a counter namespace must be a valid topic name'],
+    ['POST', 'a', { name: '\ud83d' }, 'valid Unicode characters, contain no control characters'],
     ['GET', 'a/100%', undefined, 'write % as %25'],
-    ['GET', 'a/a?window=soon', undefined, 'window must be a length'],
-    ['GET', `a/${'a'.repeat(201)}`, undefined, 'the name of a counter must have'],
+    ['GET', 'a/a?window=soon', undefined, 'window must be a duration'],
+    ['GET', `a/${'a'.repeat(201)}`, undefined, 'a counter name must have'],
   ])('that are none are refused with what to do: %s %s %j', async (method, path, body, detail) => {
     const answer = await ask(method, path, body)
     expect(answer).toMatchObject({ status: 400, body: { detail: expect.stringContaining(detail) } })

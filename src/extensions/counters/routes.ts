@@ -8,6 +8,7 @@ import type { Changed, ChangeFault } from './changes.ts'
 import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from './counter-command.ts'
 import { Counters } from './counters.ts'
 import { notFound, pathFault, problem, refusedProblem } from './problem.ts'
+import { DOCS } from './route-docs.ts'
 import {
   ADDITIONS,
   COUNTER_BEFORE,
@@ -34,7 +35,7 @@ export function counterRoutes(
       ...ofAll,
       needs: WRITING,
       operation: 'addToCounters',
-      summary: 'Add to counters',
+      ...DOCS.addToCounters,
       body: ADDITIONS,
       answers: { 200: RESULTS },
       handle: (request) => add(counters, request),
@@ -43,7 +44,7 @@ export function counterRoutes(
       method: 'GET',
       ...ofAll,
       operation: 'listCounters',
-      summary: 'List counters',
+      ...DOCS.listCounters,
       query: pageQuery('counters'),
       answers: { 200: COUNTERS },
       handle: (request) => list(counters, request),
@@ -52,7 +53,7 @@ export function counterRoutes(
       method: 'GET',
       ...ofOne,
       operation: 'getCounter',
-      summary: 'Show a counter',
+      ...DOCS.getCounter,
       query: SHOW_QUERY,
       answers: { 200: SHOWN_COUNTER },
       handle: (request) => show(counters, request),
@@ -63,7 +64,7 @@ export function counterRoutes(
       audience: 'machine',
       needs: DELETING,
       operation: 'deleteCounter',
-      summary: 'Delete a counter',
+      ...DOCS.deleteCounter,
       answers: { 200: COUNTER_BEFORE },
       handle: (request) => take(counters, request, 'delete'),
     },
@@ -74,7 +75,7 @@ export function counterRoutes(
       audience: 'machine',
       needs: DELETING,
       operation: 'resetCounter',
-      summary: 'Have a counter begin again with 0',
+      ...DOCS.resetCounter,
       answers: { 200: COUNTER_BEFORE },
       handle: (request) => take(counters, request, 'reset'),
     },
@@ -84,7 +85,7 @@ export function counterRoutes(
       path: `${ofOne.path}/watch`,
       waits: true,
       operation: 'watchCounter',
-      summary: 'Watch a counter',
+      ...DOCS.watchCounter,
       answers: { 200: WATCHED },
       handle: (request) => pathFault(request) ?? watchCounter(counters, request),
     },
@@ -104,9 +105,9 @@ export const OF_EVERY = {
 } as const
 
 export const FAULTS: Readonly<Record<ChangeFault, string>> = {
-  overflow: 'it would come to more than 64 bits',
-  'no-room': 'there is no room for more counters',
-  'not-there': 'there is no such counter',
+  overflow: 'the counter would overflow a signed 64-bit integer',
+  'no-room': 'the counter service has reached its memory or namespace limit; delete unused counters',
+  'not-there': 'the counter does not exist',
 }
 
 async function add(counters: Counters, request: HttpRequest): Promise<HttpAnswer> {
@@ -126,8 +127,8 @@ async function add(counters: Counters, request: HttpRequest): Promise<HttpAnswer
 /** Some machines may have counted what is theirs. */
 export function advice({ idempotency }: HttpRequest): string {
   return idempotency === undefined
-    ? 'it may have been counted, or a part of it; with an Idempotency-Key it could be sent again'
-    : 'send it again with the same Idempotency-Key'
+    ? 'some or all of the increments may have been applied (use an Idempotency-Key header to make retries safe)'
+    : 'retry with the same Idempotency-Key'
 }
 
 function resultOf(
@@ -180,7 +181,7 @@ export function windowOf(length: string | undefined): number | null | HttpAnswer
   if (length === undefined) return null
   const ms = lengthMs(length)
   return ms === null
-    ? problem('bad-request', 'window must be a length such as 10s, 5m, 1h or 30d, up to 366d')
+    ? problem('bad-request', 'window must be a duration such as 10s, 5m, 1h or 30d, up to 366d')
     : Math.ceil(ms / 1_000)
 }
 
@@ -196,7 +197,11 @@ export async function valueIn(
   if (lengthS !== null && !isRefused(found) && found.value !== null && found.window === null) {
     const isTimed = await counters.keepTimes(namespace, name)
     if (isRefused(isTimed)) return refusedProblem(isTimed)
-    if (!isTimed) return problem('not-counted', 'there are too many counters with windows already')
+    if (!isTimed)
+      return problem(
+        'not-counted',
+        'cannot track time windows for this counter: the memory reserved for windows is full; delete unused counters',
+      )
     found = await counters.value(namespace, name, lengthS, more)
   }
   return isRefused(found) ? refusedProblem(found) : found
@@ -223,5 +228,10 @@ export async function behindProblem(
 ): Promise<HttpAnswer | null> {
   const isCaughtUp = await counters.catchUp(namespace, name)
   if (isRefused(isCaughtUp)) return refusedProblem(isCaughtUp)
-  return isCaughtUp ? null : problem('not-ready', `${namespace} is not counted so far yet: try again`)
+  return isCaughtUp
+    ? null
+    : problem(
+        'not-ready',
+        `timed out waiting for the counters to catch up with topic ${namespace}; try again, or omit mode=exact`,
+      )
 }

@@ -14,21 +14,21 @@ export const NAME: JsonSchema = {
   type: 'string',
   // Halves of characters can't be sent in UTF-8, and no other language's patterns know them.
   pattern: COUNTER_NAME.source.replace('\\uD800-\\uDFFF', ''),
-  description: 'The name of the counter.',
+  description: 'The counter name.',
 }
 /** The value of a counter. */
 export const VALUE: JsonSchema = {
   type: 'string',
   pattern: '^-?\\d{1,19}$',
   description:
-    'A whole number of 64 bits with a sign, as a text: not every JSON reader keeps so many digits.',
+    'A signed 64-bit integer, encoded as a string because many JSON parsers lose precision above 2^53.',
 }
 
 export const NAMESPACE_PARAMETER: Readonly<Record<string, JsonSchema>> = {
   namespace: {
     type: 'string',
     pattern: NAMESPACE.source,
-    description: 'The namespace of the counters: letters, digits, dots, hyphens, underscores.',
+    description: 'The counter namespace: letters, digits, dots, hyphens and underscores.',
   },
 }
 
@@ -43,20 +43,20 @@ const ADDITION: JsonSchema = {
       by: {
         type: 'integer',
         description:
-          'What is added, also below 0; 1 if not said. One of more than 15 digits is sent as a text.',
+          'The amount to add, which can be negative. Send a number of more than 15 digits as a string. Default: 1.',
         'x-also': { type: 'string', pattern: '^[+-]?\\d{1,19}$' },
       },
-      get: { type: 'boolean', description: 'True: the new value is in the answer.' },
+      get: { type: 'boolean', description: 'If true, the response includes the new value.' },
     },
     ['name'],
   ),
-  title: 'Addition',
-  description: 'An addition to one counter, which is made where it is not there.',
+  title: 'Increment',
+  description: 'An increment of one counter. The counter is created if it does not exist.',
 }
 
 /** The body of a POST. */
 export const ADDITIONS: JsonSchema = {
-  title: 'Additions',
+  title: 'Increments',
   anyOf: [
     ADDITION,
     {
@@ -64,44 +64,48 @@ export const ADDITIONS: JsonSchema = {
       minItems: 1,
       maxItems: ADDITIONS_MAX,
       items: ADDITION,
-      description: 'Up to 1,000 of them.',
+      description: 'A batch of up to 1,000 increments.',
     },
   ],
-  description: 'What is to be added.',
+  description: 'One increment or an array of increments.',
 }
 
 const ADDED: JsonSchema = {
   ...object(
     {
       name: NAME,
-      value: { ...VALUE, description: 'The new value, where it was asked for.' },
-      error: { type: 'string', description: 'Why it was not counted; of a list only.' },
+      value: { ...VALUE, description: 'The new value. Present only if the request set `get`.' },
+      error: {
+        type: 'string',
+        description: 'Why the increment was not applied. Used only in batch responses.',
+      },
     },
     ['name'],
   ),
-  title: 'Added',
-  description: 'What came of an addition.',
+  title: 'IncrementResult',
+  description: 'The result of one increment.',
 }
 
 /** The answer to a POST. */
 export const RESULTS: JsonSchema = {
-  title: 'AdditionAnswer',
+  title: 'IncrementResponse',
   anyOf: [
     ADDED,
     {
-      title: 'AddedList',
+      title: 'BatchIncrementResponse',
       ...object({ results: { type: 'array', items: ADDED } }, ['results']),
-      description: 'The answer to a list, in its order.',
+      description: 'The results of a batch, in request order.',
     },
   ],
-  description: 'What came of it.',
+  description:
+    'The increment was applied, or the batch was processed. In a batch, check each result for `error`.',
 }
 
 /** A counter and its value. */
 const COUNTER: JsonSchema = {
   ...object({ name: NAME, value: VALUE }, ['name', 'value']),
   title: 'Counter',
-  description: 'The counter.',
+  description: 'A counter and its value.',
 }
 
 /** The query of a counter. */
@@ -110,12 +114,13 @@ export const SHOW_QUERY: Readonly<Record<string, JsonSchema>> = {
     type: 'string',
     enum: ['latest', 'exact'],
     default: 'latest',
-    description: 'exact: wait until all is counted that its topic has now.',
+    description:
+      'For a counter fed by a topic, `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait.',
   },
   window: {
     type: 'string',
     pattern: LENGTH.source,
-    description: 'A length such as `5m`: the answer has what was added in it, too.',
+    description: 'Also return the amount added in this recent time window, such as `5m`.',
   },
 }
 
@@ -124,12 +129,14 @@ export const STANDING: Readonly<Record<string, JsonSchema>> = {
   as_of_offset: {
     type: 'array',
     items: { type: 'integer', minimum: 0 },
-    description: 'Of a topic that is counted, for each partition: all before this offset is counted.',
+    description:
+      'For a counter fed by a topic: one offset per partition. All records before that offset have been counted.',
   },
   lag_ms: {
     type: ['integer', 'null'],
     minimum: 0,
-    description: 'The age of the oldest record there that is not counted yet; null: nobody could say.',
+    description:
+      'For a counter fed by a topic: the age in milliseconds of the oldest uncounted record, or null if unknown.',
   },
 }
 
@@ -143,30 +150,36 @@ export const SHOWN_COUNTER: JsonSchema = {
         title: 'WindowSum',
         ...object(
           {
-            value: { ...VALUE, description: 'The sum of what was added since then.' },
-            since_ms: { type: 'integer', description: 'ms since 1970.' },
+            value: { ...VALUE, description: 'The amount added since `since_ms`.' },
+            since_ms: {
+              type: 'integer',
+              description: 'The start of the window, in milliseconds since the Unix epoch.',
+            },
           },
           ['value', 'since_ms'],
         ),
-        description: 'What was added in the window that was asked for.',
+        description: 'The amount added in the requested time window.',
       },
       ...STANDING,
     },
     ['name', 'value'],
   ),
-  title: 'ShownCounter',
-  description: 'The counter.',
+  title: 'CounterDetails',
+  description: 'The current value of the counter.',
 }
 
 /** The answer to what takes a value away. */
-export const COUNTER_BEFORE: JsonSchema = { ...COUNTER, description: 'The counter as it was.' }
+export const COUNTER_BEFORE: JsonSchema = {
+  ...COUNTER,
+  description: 'The value of the counter just before the operation.',
+}
 
 /** A page of counters. */
 export const COUNTERS: JsonSchema = {
   title: 'CounterPage',
   ...object(
     {
-      counters: { type: 'array', items: COUNTER, description: 'In the order of their names.' },
+      counters: { type: 'array', items: COUNTER, description: 'The counters, sorted by name.' },
       next: NEXT_PAGE,
     },
     ['counters', 'next'],
@@ -178,5 +191,6 @@ export const COUNTERS: JsonSchema = {
 export const WATCHED: JsonSchema = {
   type: 'string',
   contentMediaType: 'text/event-stream',
-  description: 'Server-sent events: the counter now, and after each second in which its value has changed.',
+  description:
+    'Server-sent events: the current value, then the new value after each second in which it changed.',
 }

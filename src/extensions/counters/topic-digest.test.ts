@@ -62,5 +62,5 @@ it('a machine takes sums where the order of their additions does not matter, els
   expect(value()).toBe('9223372036854775800')
   expect(take(full, true)).toBe(true)
   expect(value()).toBe('9223372036854775807')
-  expect([...machine.samples('millrace_counter_passed_over_total')]).toEqual([{ labels: {}, value: 1 }])
+  expect([...machine.samples('millrace_counter_skipped_records_total')]).toEqual([{ labels: {}, value: 1 }])
 })

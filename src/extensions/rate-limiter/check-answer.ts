@@ -16,7 +16,7 @@ export function resultBody(result: CheckResult): object {
     reset_ms: resetMs,
     retry_after_ms: finite(retryAfterMs),
     // JSON leaves out what is undefined.
-    refused_by: refusedBy.length === 0 ? undefined : refusedBy,
+    rejected_by: refusedBy.length === 0 ? undefined : refusedBy,
     lease: leases.length === 0 ? undefined : leaseText(leases),
   }
 }
@@ -42,7 +42,7 @@ export function checkAnswer(
     return { status: 200, contentType: 'application/json', headers, body: `${JSON.stringify(body)}\n` }
   const refused = {
     type: 'https://iana.org/assignments/http-problem-types#quota-exceeded',
-    title: 'A limit is used up',
+    title: 'Rate limit exceeded',
     status: 429,
     'violated-policies': result.refusedBy,
     ...body,

@@ -147,7 +147,7 @@ export function levelsOf<Limit extends FoundLimit>(
   const levels: Level<Limit>[] = []
   for (const { name, key } of target.levels) {
     const limit = limits.get(name)
-    if (limit === undefined) return `there is no limit ${name}`
+    if (limit === undefined) return `limit ${name} does not exist`
     if (!levels.some((level) => level.limit === limit && level.key === key)) levels.push({ limit, key })
   }
   return levels
@@ -163,8 +163,8 @@ export function levelsFor<Limit extends FoundLimit>(
     const key = limit.keyOf(descriptor)
     if (key !== null) levels.push({ limit, key })
   }
-  if (levels.every(({ limit }) => limit.rule.instead_of === undefined)) return levels
-  const replaced = new Set(levels.flatMap(({ limit }) => limit.rule.instead_of ?? []))
+  if (levels.every(({ limit }) => limit.rule.replaces === undefined)) return levels
+  const replaced = new Set(levels.flatMap(({ limit }) => limit.rule.replaces ?? []))
   const left = levels.filter(({ limit }) => !replaced.has(limit.rule.name))
   return left.length === 0 ? levels : left
 }

@@ -27,7 +27,7 @@ it('where the limiter cannot be asked each limit says what is answered', async (
   for (const check of checks)
     expect(await ask(check)).toMatchObject({ status: 200, body: { remaining: expect.any(Number) } })
   state.isThere = false
-  const error = 'the limits have no leader at the moment'
+  const error = 'the partition that stores rate limits has no leader right now'
   expect(await ask({ name: 'strict' })).toMatchObject({
     status: 503,
     headers: { 'retry-after': '1' },

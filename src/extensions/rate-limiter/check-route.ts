@@ -6,6 +6,7 @@ import { gubernatorResponse, readGubernatorRequest } from './gubernator.ts'
 import { type LimitCheck, readCheck } from './limit-check.ts'
 import type { LocalLimits } from './local/local-limits.ts'
 import { problem, refusalText } from './problem.ts'
+import { DOCS } from './route-docs.ts'
 import { isName, NAME_FORM } from './rule.ts'
 import { CHECK_QUERY, CHECKS, REFUSED, RESULTS } from './shapes.ts'
 
@@ -56,7 +57,7 @@ export function checkRoute(limits: LocalLimits): HttpRoute {
     needs: { operation: 'write', type: 'limit', by: 'domain' },
     group: 'Limits',
     operation: 'checkLimits',
-    summary: 'Ask whether something may pass, and count it',
+    ...DOCS.checkLimits,
     query: CHECK_QUERY,
     body: CHECKS,
     answers: { 200: RESULTS, 429: REFUSED },
@@ -70,14 +71,14 @@ function readChecks(body: unknown): CheckRequest | string {
   const form = requests !== undefined ? 'gubernator' : Array.isArray(body) ? 'list' : 'single'
   const given = form === 'single' ? [body] : (requests ?? body)
   if (!Array.isArray(given) || given.length === 0 || given.length > CHECKS_MAX)
-    return `there must be a list of 1 to ${CHECKS_MAX} checks, or a single one`
+    return `the request must contain one check or an array of 1 to ${CHECKS_MAX} checks`
   const checks: LimitCheck[] = []
   const faults = new Map<number, string>()
   for (const [index, one] of given.entries()) {
     const check = form === 'gubernator' ? readGubernatorRequest(one) : readCheck(one)
     if (typeof check !== 'string') checks.push(check)
     else if (form === 'gubernator') faults.set(index, check)
-    else return form === 'single' ? check : `check ${index}: ${check}`
+    else return form === 'single' ? check : `check at index ${index}: ${check}`
   }
   return { form, checks, faults }
 }
@@ -90,7 +91,7 @@ function responsesAnswer(responses: object[], faults: CheckRequest['faults']): H
 
 /** The answer where the limiter could not be asked: by what each limit says about that, and false for what was to be done. */
 function unasked({ form, faults }: CheckRequest, error: string, allowed: readonly boolean[]): HttpAnswer {
-  if (form === 'single' && !allowed[0]) return problem('not-ready', `${error}: try again`)
+  if (form === 'single' && !allowed[0]) return problem('not-ready', `${error}; try again`)
   const bodies = allowed.map((isAllowed) => ({ allowed: isAllowed, error }))
   if (form === 'single') return jsonAnswer(200, bodies[0]!)
   if (form === 'list') return jsonAnswer(200, { results: bodies })

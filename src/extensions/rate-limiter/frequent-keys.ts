@@ -1,14 +1,14 @@
 import type { ByteAccount } from '../../base/byte-account.ts'
 
-/** The use of a limit by one key: the sums of the costs that it was allowed and refused. */
+/** The use of a limit by one key: the sums of the costs that it was allowed and rejected. */
 export interface KeyUse {
   readonly used: number
-  readonly refused: number
+  readonly rejected: number
 }
 
 interface Kept {
   used: number
-  refused: number
+  rejected: number
   /** Both, less the part that made room for others. */
   weight: number
 }
@@ -35,7 +35,7 @@ export class FrequentKeys {
   add(key: string, cost: number, isAllowed: boolean): void {
     const kept = this.#keys.get(key) ?? this.#open(key)
     if (kept === null) return
-    kept[isAllowed ? 'used' : 'refused'] += cost
+    kept[isAllowed ? 'used' : 'rejected'] += cost
     kept.weight += cost
   }
 
@@ -53,7 +53,7 @@ export class FrequentKeys {
     if (this.#keys.size >= KEYS_MAX) this.#makeRoom()
     if (!this.#account.fits(bytesOf(key))) return null
     this.#grow(bytesOf(key))
-    const kept = { used: 0, refused: 0, weight: 0 }
+    const kept = { used: 0, rejected: 0, weight: 0 }
     this.#keys.set(key, kept)
     return kept
   }

@@ -17,8 +17,8 @@ export interface LimitCounts {
   readonly allowed: number
   /** Of the allowed: those after which less than a fifth of the limit was left. */
   readonly near: number
-  readonly refused: number
-  /** Checks that a limit in the shadow would have refused. */
+  readonly rejected: number
+  /** Checks that a limit in the shadow would have rejected. */
   readonly shadow: number
   /** Keys whose use is kept, and those that had to make room for others. */
   readonly keys: number
@@ -54,7 +54,7 @@ export class HeldLimit implements AskedLimit {
   #matcher: Matcher
   /** null: no broker has had one. */
   #slices: Slices | null = null
-  readonly #counts = { allowed: 0, near: 0, refused: 0, shadow: 0 }
+  readonly #counts = { allowed: 0, near: 0, rejected: 0, shadow: 0 }
 
   constructor(rule: Rule, secret: number, memory: ByteAccount, tell: Tell, since = 0) {
     this.rule = rule
@@ -142,9 +142,9 @@ export class HeldLimit implements AskedLimit {
 
   /** Counts checks that were decided elsewhere. */
   countAll(key: string, tally: Tally, nowMs: number): void {
-    const { usedCost, refusedCost } = tally
+    const { usedCost, rejectedCost } = tally
     if (usedCost > 0) this.topKeys.add(key, usedCost, true, nowMs)
-    if (refusedCost > 0) this.topKeys.add(key, refusedCost, false, nowMs)
+    if (rejectedCost > 0) this.topKeys.add(key, rejectedCost, false, nowMs)
     this.#counts.allowed += tally.allowed
     for (const notable of NOTABLE) if (tally[notable] > 0) this.#notable(key, notable, tally[notable])
   }
@@ -187,4 +187,4 @@ export class HeldLimit implements AskedLimit {
   }
 }
 
-const NOTABLE = ['near', 'refused', 'shadow'] as const
+const NOTABLE = ['near', 'rejected', 'shadow'] as const

@@ -52,7 +52,7 @@ interface CheckBody {
   readonly lease?: string
 }
 
-const key = { isRight: isText, form: 'be a text of at most 256 characters' }
+const key = { isRight: isText, form: 'be a string of at most 256 characters' }
 const name = { isRight: isName, form: NAME_FORM }
 const cost = wholeNumber(0, AMOUNT_MAX)
 
@@ -65,19 +65,19 @@ const CHECK_FIELDS: Fields<keyof CheckBody> = {
       value.length > 0 &&
       value.length <= LEVELS_MAX &&
       value.every((level) => fieldProblem(level, { name, key }) === null && isName(level.name)),
-    form: `be a list of 1 to ${LEVELS_MAX} objects such as {"name":"per-user","key":"ann"}`,
+    form: `be an array of 1 to ${LEVELS_MAX} objects such as {"name":"per-user","key":"ann"}`,
   },
   descriptor: {
     isRight: (value) => isRecordOf(value, isText),
-    form: `be an object of at most ${ENTRIES_MAX} texts, such as {"user":"ann"}`,
+    form: `be an object with at most ${ENTRIES_MAX} string values, such as {"user":"ann"}`,
   },
   cost,
   priority: name,
   action: oneOf(ACTIONS),
-  for: { isRight: (value) => lengthMs(value) !== null, form: 'be a length such as 10s or 1h' },
+  for: { isRight: (value) => lengthMs(value) !== null, form: 'be a duration such as 10s or 1h' },
   lease: {
     isRight: (value) => typeof value === 'string' && leasesOf(value) !== null,
-    form: 'be what a check was answered as its lease',
+    form: 'be the lease string returned by an earlier check',
   },
 }
 
@@ -95,8 +95,10 @@ export function readCheck(body: unknown): LimitCheck | string {
 
 function targetOf({ name, key = '', levels, descriptor }: CheckBody): Target | string {
   const named = [name, levels, descriptor].filter((one) => one !== undefined)
-  if (named.length !== 1) return 'a check has one of name, levels and descriptor: the limits that it is about'
-  if (key !== '' && name === undefined) return 'key goes with name'
+  if (named.length !== 1)
+    return 'a rate limit check must have exactly one of the fields name, levels or descriptor'
+  if (key !== '' && name === undefined)
+    return 'the field "key" requires the field "name"; with "levels", put the key inside each level'
   if (descriptor !== undefined) return { kind: 'descriptor', descriptor }
   const all = levels ?? [{ name: name!, key }]
   return { kind: 'levels', levels: all.map((level) => ({ name: level.name, key: level.key ?? '' })) }
@@ -104,9 +106,9 @@ function targetOf({ name, key = '', levels, descriptor }: CheckBody): Target | s
 
 function actionOf({ action: kind = 'check', for: length, lease }: CheckBody): Action | string {
   if ((kind === 'block') !== (length !== undefined))
-    return 'for goes with the action block, and block needs it'
+    return 'the action "block" requires a "for" duration, and no other action accepts one'
   if ((kind === 'release') !== (lease !== undefined))
-    return 'lease goes with the action release, and release needs it'
+    return 'the action "release" requires a "lease", and no other action accepts one'
   if (kind === 'block') return { kind, forMs: lengthMs(length)! }
   if (kind === 'release') return { kind, leases: leasesOf(lease!)! }
   return { kind }

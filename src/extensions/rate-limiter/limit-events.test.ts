@@ -8,7 +8,7 @@ const now = systemNow(0, target)
 
 function eventsOf(...keys: readonly string[]): LimitEvents {
   const events = new LimitEvents()
-  for (const key of keys) events.add({ topic: 'seen', domain: 'default', limit: 'login', key }, 'refused')
+  for (const key of keys) events.add({ topic: 'seen', domain: 'default', limit: 'login', key }, 'rejected')
   return events
 }
 
@@ -16,8 +16,8 @@ it('a second has one record for each key, and the next begins anew', () => {
   const events = eventsOf('ann', 'bob', 'ann')
   const records = events.take(now).flatMap((effect) => effect.records)
   expect(records.map(({ key, value }) => [String(key), JSON.parse(String(value))])).toMatchObject([
-    ['ann', { domain: 'default', limit: 'login', key: 'ann', near: 0, refused: 2, shadow: 0 }],
-    ['bob', { refused: 1 }],
+    ['ann', { domain: 'default', limit: 'login', key: 'ann', near: 0, rejected: 2, shadow: 0 }],
+    ['bob', { rejected: 1 }],
   ])
   expect(events.isEmpty).toBe(true)
   expect(events.take(now)).toEqual([])

@@ -1,7 +1,7 @@
 import type { Effect, EffectRecord, SystemNow } from '../../machine/system/system-machine.ts'
 
-/** A check that is worth an event: one that was allowed close to the limit's end, refused, or let pass by a limit in the shadow. */
-export type Notable = 'near' | 'refused' | 'shadow'
+/** A check that is worth an event: one that was allowed close to the limit's end, rejected, or let pass by a limit in the shadow. */
+export type Notable = 'near' | 'rejected' | 'shadow'
 
 /** The key of a limit that events are about. */
 interface Subject {
@@ -14,7 +14,7 @@ interface Subject {
 /** The most keys, and the bytes, of which one second tells. */
 const KEYS_MAX = 1_000
 const BYTES_MAX = 1024 * 1024
-/** Above so much that its topic has not taken nothing more is told, since checks would be refused in the end. */
+/** Above so much that its topic has not taken nothing more is told, since checks would be rejected in the end. */
 const OWED_BYTES_MAX = 8 * 1024 * 1024
 
 /** The events of a second, to be records of the topics that limits name: one for each key, with its counts. */
@@ -31,7 +31,7 @@ export class LimitEvents {
     let counts = this.#counts.get(id)
     if (counts === undefined) {
       if (this.#counts.size >= KEYS_MAX) return
-      counts = { ...subject, near: 0, refused: 0, shadow: 0 }
+      counts = { ...subject, near: 0, rejected: 0, shadow: 0 }
       this.#counts.set(id, counts)
     }
     counts[notable] += count

@@ -4,16 +4,24 @@ import type { LimitCounts } from './held-limit.ts'
 type Told = readonly [name: string, type: SystemMetric['type'], help: string]
 
 const TOLD: Readonly<Record<keyof LimitCounts, Told>> = {
-  allowed: ['millrace_limit_allowed_total', 'counter', 'Checks that a limit allowed.'],
+  allowed: ['millrace_limit_allowed_total', 'counter', 'Rate limit checks that were allowed.'],
   near: [
-    'millrace_limit_near_total',
+    'millrace_limit_near_limit_total',
     'counter',
-    'Allowed checks after which less than a fifth of the limit was left.',
+    'Allowed rate limit checks that left less than 20% of the limit remaining.',
   ],
-  refused: ['millrace_limit_refused_total', 'counter', 'Checks that a limit refused.'],
-  shadow: ['millrace_limit_shadow_total', 'counter', 'Checks that a limit in the shadow would have refused.'],
-  keys: ['millrace_limit_keys', 'gauge', 'Keys whose use is kept.'],
-  evicted: ['millrace_limit_evicted_total', 'counter', 'Keys that had to make room for others.'],
+  rejected: ['millrace_limit_rejected_total', 'counter', 'Rate limit checks that were rejected.'],
+  shadow: [
+    'millrace_limit_shadow_rejected_total',
+    'counter',
+    'Checks that a rate limit in shadow mode would have rejected.',
+  ],
+  keys: ['millrace_limit_keys', 'gauge', 'Keys whose usage the rate limit currently tracks.'],
+  evicted: [
+    'millrace_limit_evicted_total',
+    'counter',
+    'Keys whose usage was discarded because the rate limit reached its key or memory cap.',
+  ],
 }
 
 /** The metrics of the rate limiter: each count of each limit. */

@@ -119,7 +119,7 @@ describe('checks against several limits', () => {
 
   it('are charged nothing where one of the limits is not there', () => {
     const { check } = machineWith(rules)
-    expect(check({ levels: [...levels, { name: 'other' }] })).toEqual({ error: 'there is no limit other' })
+    expect(check({ levels: [...levels, { name: 'other' }] })).toEqual({ error: 'limit other does not exist' })
     expect(check({ name: 'all', cost: 0 })).toMatchObject({ remaining: 10 })
   })
 })
@@ -144,7 +144,7 @@ it('a limit that stands in for another counts alone where it counts', () => {
   const user = { window: '1m', match: { user: '*' } }
   const { check } = machineWith({
     all: { limit: 1, ...user },
-    vip: { limit: 5, ...user, match: { user: 'vip' }, instead_of: ['all'] },
+    vip: { limit: 5, ...user, match: { user: 'vip' }, replaces: ['all'] },
     search: { limit: 2, ...user, match: { user: '*', path: '/search' } },
   })
   expect(check({ descriptor: { user: 'ann' } })).toMatchObject({ remaining: 0, rule: { name: 'all' } })
@@ -157,7 +157,7 @@ it('a limit that stands in for another counts alone where it counts', () => {
 
 it('limits that stand in for each other count all', () => {
   const both = { limit: 1, window: '1m', match: { user: '*' } }
-  const { check } = machineWith({ a: { ...both, instead_of: ['b'] }, b: { ...both, instead_of: ['a'] } })
+  const { check } = machineWith({ a: { ...both, replaces: ['b'] }, b: { ...both, replaces: ['a'] } })
   check({ descriptor: { user: 'ann' } })
   expect(check({ descriptor: { user: 'ann' } })).toMatchObject({ allowed: false, refusedBy: ['a', 'b'] })
 })
@@ -222,7 +222,7 @@ it('a limit in the shadow refuses nobody, and counts whom it would have', () => 
   for (let times = 0; times < 3; times++)
     expect(check({ descriptor: { user: 'ann' } })).toMatchObject({ allowed: true })
   const reply = decide({ kind: 'list', name: 'next' }).replies![0]!.reply
-  expect(reply).toMatchObject({ limits: [{ counts: { allowed: 1, refused: 0, shadow: 2, keys: 1 } }] })
+  expect(reply).toMatchObject({ limits: [{ counts: { allowed: 1, rejected: 0, shadow: 2, keys: 1 } }] })
 })
 
 it('a changed limit counts at once, and what was used goes on', () => {
@@ -251,7 +251,7 @@ it.each([
 
 it('news of a broker count once, also where they come again behind later ones', () => {
   const { check, decide } = machineWith({ api: { limit: 100, window: '1h', mode: 'eventual' } })
-  const tally = { allowed: 1, near: 0, refused: 0, shadow: 0, usedCost: 5, refusedCost: 0 }
+  const tally = { allowed: 1, near: 0, rejected: 0, shadow: 0, usedCost: 5, rejectedCost: 0 }
   const news = { limit: 'api', key: 'ann', mode: 'eventual', used: 5, windowEndMs: Infinity, tally } as const
   for (const sequence of [1, 2, 1])
     decide({ kind: 'exchange', broker: 'b', sequence, version: null, keys: [news] })

@@ -15,6 +15,7 @@ import { LimitEvents } from './limit-events.ts'
 import { countOf } from './limit-metrics.ts'
 import { keepsUse, type Rule } from './rule.ts'
 import { versionOf } from './rule-version.ts'
+import { fromStoredRule, type StoredRule, toStoredRule } from './stored-rule.ts'
 import { keepsThrottles, THROTTLE_RULE, type Throttle, type Throttled, throttleAll } from './throttle.ts'
 import type { TopList } from './top-keys.ts'
 import { UsedKeys } from './used-keys.ts'
@@ -55,7 +56,7 @@ interface ThrottleCommand {
 
 /** The events of the limiter: each sets a whole value. */
 export type LimiterEvent = { readonly domain: string; readonly name: string } & (
-  | { readonly kind: 'rule'; readonly rule: Rule; readonly secret: number }
+  | { readonly kind: 'rule'; readonly rule: StoredRule; readonly secret: number }
   | { readonly kind: 'deleted' }
   /** The use of some keys, as it was at the time of the event. */
   | { readonly kind: 'use'; readonly rows: readonly KeptRow[] }
@@ -166,7 +167,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         const limits = this.#states(domain, rule.name)
         if (limits.length === 0 && this.#limitCount >= LIMITS_MAX) return tooMany(ticket)
         return {
-          events: [{ kind: 'rule', domain, name: rule.name, rule, secret: now.random() }],
+          events: [{ kind: 'rule', domain, name: rule.name, rule: toStoredRule(rule), secret: now.random() }],
           replies: [{ ticket, reply: { limits } }],
         }
       }
@@ -203,8 +204,9 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         if (limits!.size === 0) this.#domains.delete(domain)
         return
       case 'rule': {
-        if (limit !== undefined && keepsUse(limit.rule, event.rule)) {
-          limit.change(event.rule)
+        const rule = fromStoredRule(event.rule)
+        if (limit !== undefined && keepsUse(limit.rule, rule)) {
+          limit.change(rule)
           return
         }
         const others = limits ?? new StateMap<string, HeldLimit>()
@@ -213,7 +215,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         else limit.close()
         const tell: Tell = (topic, key, notable, count) =>
           this.#events.add({ topic, domain, limit: name, key }, notable, count)
-        others.set(name, new HeldLimit(event.rule, event.secret, this.#memory, tell, this.#changeCount))
+        others.set(name, new HeldLimit(rule, event.secret, this.#memory, tell, this.#changeCount))
       }
     }
   }
@@ -221,7 +223,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
   *checkpoint(): Generator<LimiterEvent | null, void, undefined> {
     for (const [domain, limits] of this.#domains.entriesOfNow())
       for (const [name, limit] of limits.entriesOfNow()) {
-        yield { kind: 'rule', domain, name, rule: limit.rule, secret: limit.secret }
+        yield { kind: 'rule', domain, name, rule: toStoredRule(limit.rule), secret: limit.secret }
         // Another limit may take its name meanwhile.
         for (const rows of this.#portions(limit, () => limits.get(name) === limit))
           yield rows === null ? null : { kind: 'use', domain, name, rows }
@@ -376,7 +378,9 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
 }
 
 function tooMany(ticket: number): Decision {
-  const reply = { tooMany: `there are ${LIMITS_MAX} limits, and no more fit in: delete some` }
+  const reply = {
+    tooMany: `cannot create the limit: this domain's partition already has the maximum of ${LIMITS_MAX} rate limits; delete unused limits`,
+  }
   return { events: [], replies: [{ ticket, reply }] }
 }
 

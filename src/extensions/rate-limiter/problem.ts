@@ -2,7 +2,7 @@ import { problemsOf } from '../../base/http-problem.ts'
 import type { Refused } from '../../machine/answers.ts'
 import { refusalTexts } from '../../machine/system/refusal-texts.ts'
 
-const REFUSALS = refusalTexts('limits', 'the limiter has too much to do')
+const REFUSALS = refusalTexts('rate limits', 'the rate limiter is overloaded')
 
 /** The reason for which the limiter could not be asked, as a sentence. */
 export function refusalText({ refused }: Refused): string {
@@ -11,8 +11,8 @@ export function refusalText({ refused }: Refused): string {
 
 /** The answer for a problem of the limiter's. */
 export const problem = problemsOf({
-  'bad-request': { status: 400, title: 'The request is malformed' },
-  'not-found': { status: 404, title: 'There is no such limit' },
-  'not-ready': { status: 503, title: 'The limiter cannot be asked now' },
-  'too-many-limits': { status: 409, title: 'There are too many limits' },
+  'bad-request': { status: 400, title: 'Invalid request' },
+  'not-found': { status: 404, title: 'Rate limit not found' },
+  'not-ready': { status: 503, title: 'Rate limiter unavailable' },
+  'too-many-limits': { status: 409, title: 'Too many rate limits' },
 })

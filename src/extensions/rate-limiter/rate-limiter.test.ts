@@ -46,31 +46,60 @@ describe('limits over HTTP', () => {
     expect(await ask('GET', 'limits/made')).toMatchObject({ status: 404 })
   })
 
+  it('accept leaky_bucket and sliding_window, and keep the name that was given', async () => {
+    const put = (name: string, rule: object) => ask('PUT', `limits/${name}?domain=aliases`, rule)
+    const use = async (name: string) => (await ask('POST', 'limit-checks?domain=aliases', { name })).status
+    const leaky = { algorithm: 'leaky_bucket', limit: 2, window: '1h' }
+    const sliding = { ...leaky, algorithm: 'sliding_window' }
+    expect(await put('leaky', leaky)).toMatchObject({ status: 201, body: leaky })
+    expect(await put('sliding', sliding)).toMatchObject({ status: 201, body: sliding })
+    expect([await use('leaky'), await use('leaky')]).toEqual([200, 429])
+    expect([await use('sliding'), await use('sliding'), await use('sliding')]).toEqual([200, 200, 429])
+    // Both names select the same algorithm, so switching between them keeps the usage.
+    await put('leaky', { ...leaky, algorithm: 'gcra' })
+    expect(await use('leaky')).toBe(429)
+    // A leaky bucket holds one token, so it refills in window / limit.
+    const fast = await put('fast', { ...leaky, limit: 100, window: '1s', mode: 'leased' })
+    expect(fast.body['detail']).toContain('this limit refills in 10ms')
+  })
+
   it.each([
-    ['limits/a', {}, 'limit is missing'],
-    ['limits/a', [], 'it must be a JSON object'],
+    ['limits/a', {}, 'limit is required'],
+    ['limits/a', [], 'expected a JSON object'],
     [
       'limits/a',
       { limit: 1, window: '1m', match: { __proto: '*' } },
-      'match must be an object of 1 to 16 texts',
+      'match must be an object with 1 to 16 string values',
     ],
-    ['limits/a', { limit: 1, window: '1m', match: {} }, 'match must be an object of 1 to 16 texts'],
-    ['limits/a', { limit: 1, window: '1m', shares: { low: 2 } }, 'shares must be an object of numbers'],
-    ['limits/a', { limit: 1, window: '1m', sync: '1s' }, 'sync goes with the modes leased and eventual'],
+    ['limits/a', { limit: 1, window: '1m', match: {} }, 'match must be an object with 1 to 16 string values'],
+    [
+      'limits/a',
+      { limit: 1, window: '1m', shares: { low: 2 } },
+      'shares must be an object that maps priorities to fractions',
+    ],
+    [
+      'limits/a',
+      { limit: 1, window: '1m', sync: '1s' },
+      'the field "sync" is valid only when mode is leased or eventual',
+    ],
     ['limits/a', { limit: 1, window: '1s', mode: 'leased', sync: '1s' }, 'sync must be at most 100ms'],
     [
       'limits/a',
       { limit: 9, window: '90ms', mode: 'eventual' },
-      'mode must be strict for a limit that comes',
+      'mode must be strict for a limit that refills',
     ],
     [
       'limits/a',
       { algorithm: 'concurrency', limit: 1, lease: '1m', mode: 'leased' },
-      'mode must be strict for concurrency',
+      'mode must be strict for a concurrency limit',
     ],
-    ['limits/a', { limit: 1, window: '1m', instead_of: ['b'] }, 'instead_of goes with match'],
-    ['limits/watch', { limit: 1, window: '1m' }, 'GET /v1/limits/watch shows all of them'],
-    ['limits/__proto__', { limit: 1, window: '1m' }, 'the name of a limit must have 1 to 100 letters'],
+    [
+      'limits/a',
+      { limit: 1, window: '1m', replaces: ['b'] },
+      'the field "replaces" requires the field "match"',
+    ],
+    ['limits/watch', { limit: 1, window: '1m' }, 'is reserved for GET /v1/limits/watch'],
+    ['limits/__proto__', { limit: 1, window: '1m' }, 'the limit name must have 1 to 100 letters'],
     ['limits/a?domain=%20', { limit: 1, window: '1m' }, 'domain must have'],
   ])('that are none are refused with what to do: %s %j', async (path, body, detail) => {
     const answer = await ask('PUT', path, body)
@@ -87,9 +116,14 @@ it('what limits do is told at /metrics', async () => {
   for (let count = 0; count < 3; count++) await ask('POST', 'limit-checks?domain=web', { levels })
   const scrape = await Scrape.of(broker.httpUrl)
   const valuesOf = (limit: string) =>
-    ['allowed_total', 'near_total', 'refused_total', 'shadow_total', 'keys', 'evicted_total'].map((name) =>
-      scrape.value(`millrace_limit_${name}`, { domain: 'web', limit }),
-    )
+    [
+      'allowed_total',
+      'near_limit_total',
+      'rejected_total',
+      'shadow_rejected_total',
+      'keys',
+      'evicted_total',
+    ].map((name) => scrape.value(`millrace_limit_${name}`, { domain: 'web', limit }))
   expect(valuesOf('seen')).toEqual([2, 1, 1, 0, 1, 0])
   expect(valuesOf('tried')).toEqual([1, 1, 0, 2, 1, 0])
 })
@@ -109,7 +143,7 @@ it('the counts of all limits are told each second', async () => {
     expect(environment.monotonicMs() - startMs).toBeGreaterThanOrEqual(id * 1_000)
     const [, told] = new RegExp(`^id: ${id}\ndata: (.*)\n\n$`).exec(value!)!
     const { limits } = JSON.parse(told!) as { limits: { name: string; counts: { allowed: number } }[] }
-    expect(limits).toMatchObject([{ name: 'seen', counts: { refused: 0 } }])
+    expect(limits).toMatchObject([{ name: 'seen', counts: { rejected: 0 } }])
     return limits[0]!.counts.allowed
   }
   expect(await allowed(0)).toBe(0)
@@ -158,7 +192,7 @@ describe('a check over HTTP', () => {
     expect(body['responses']).toMatchObject([
       { status: 'UNDER_LIMIT', limit: '3', remaining: '1', reset_time: expect.stringMatching(/^\d{13}$/) },
       { status: 'OVER_LIMIT', remaining: '1' },
-      { error: 'there is no limit x' },
+      { error: 'limit x does not exist' },
     ])
   })
 
@@ -184,10 +218,10 @@ describe('a check over HTTP', () => {
       { error: expect.stringContaining('unique_key must be') },
       { status: 'UNDER_LIMIT', remaining: '2' },
       { error: expect.stringContaining('behavior must be') },
-      { error: expect.stringContaining('behavior must not be DRAIN_OVER_LIMIT') },
+      { error: expect.stringContaining('behavior DRAIN_OVER_LIMIT is not supported') },
     ])
     expect((await check({ requests: [7] })).body).toEqual({
-      responses: [{ error: 'it must be a JSON object' }],
+      responses: [{ error: 'each Gubernator request must be a JSON object' }],
     })
   })
 
@@ -226,13 +260,13 @@ describe('a check over HTTP', () => {
   })
 
   it.each([
-    [{}, 'a check has one of name, levels and descriptor'],
-    [{ name: 'login', cost: -1 }, 'cost must be a whole number'],
-    [{ name: 'login', cost: 1e300 }, 'cost must be a whole number'],
-    [{ name: 'login', colour: 'red' }, 'there is no field "colour"'],
-    [{ name: 'login', action: 'block' }, 'for goes with the action block'],
-    [{ levels: [{ key: 'a' }] }, 'levels must be a list'],
-    [[{ name: 'login' }, 7], 'check 1: it must be a JSON object'],
+    [{}, 'must have exactly one of the fields name, levels or descriptor'],
+    [{ name: 'login', cost: -1 }, 'cost must be an integer'],
+    [{ name: 'login', cost: 1e300 }, 'cost must be an integer'],
+    [{ name: 'login', colour: 'red' }, 'unknown field "colour"'],
+    [{ name: 'login', action: 'block' }, 'the action "block" requires a "for" duration'],
+    [{ levels: [{ key: 'a' }] }, 'levels must be an array'],
+    [[{ name: 'login' }, 7], 'check at index 1: expected a JSON object'],
   ])('that is none is refused with what to do: %j', async (body, detail) => {
     const answer = await check(body)
     expect(answer).toMatchObject({ status: 400 })
@@ -245,7 +279,7 @@ describe('a check over HTTP', () => {
     const refused = await fetch(`${broker.httpUrl}/v1/limit-checks`, { method: 'POST', body, headers })
     expect(await refused.json()).toMatchObject({
       status: 400,
-      detail: expect.stringContaining('it is nested too'),
+      detail: expect.stringContaining('got a value that is nested too'),
     })
   })
 })

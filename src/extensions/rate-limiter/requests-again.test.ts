@@ -58,8 +58,8 @@ it('another request under the same key is refused, but where it is about another
 })
 
 it.each([
-  ['limits/one', 'ä'.repeat(2), 'Idempotency-Key must have 1 to 255'],
-  ['limits/one', 'a'.repeat(256), 'Idempotency-Key must have 1 to 255'],
+  ['limits/one', 'ä'.repeat(2), 'Idempotency-Key must be 1 to 255'],
+  ['limits/one', 'a'.repeat(256), 'Idempotency-Key must be 1 to 255'],
 ])('a key that is none is refused: %s %s', async (path, key, detail) => {
   const answer = await ask('PUT', path, key, LIMIT)
   expect(answer).toMatchObject({ status: 400, body: { detail: expect.stringContaining(detail) } })
@@ -67,6 +67,6 @@ it.each([
 
 it('a route that would write records again refuses the key, and says so', async () => {
   const answer = await ask('POST', 'topics/words/records', 'key', { value: 'a' })
-  const detail = expect.stringContaining('takes no Idempotency-Key')
+  const detail = expect.stringContaining('does not support Idempotency-Key')
   expect(answer).toMatchObject({ status: 400, body: { detail } })
 })

@@ -6,6 +6,7 @@ import { checkRoute } from './check-route.ts'
 import type { LocalLimits } from './local/local-limits.ts'
 import type { LimiterCommand, LimiterReply, LimitState } from './machine.ts'
 import { problem, refusalText } from './problem.ts'
+import { DOCS } from './route-docs.ts'
 import { isName, NAME_FORM, readRule } from './rule.ts'
 import { versionOf } from './rule-version.ts'
 import { COUNTED_LIMIT, DOMAIN_QUERY, LIMIT, LIMITS, NAME_PARAMETER, RULE, TOP, TOP_QUERY } from './shapes.ts'
@@ -22,7 +23,7 @@ export function limiterRoutes(port: Port, limits: LocalLimits): readonly HttpRou
       path: '/v1/limits',
       ...OF_ALL,
       operation: 'listLimits',
-      summary: 'List the limits',
+      ...DOCS.listLimits,
       answers: { 200: LIMITS },
       handle: (request) => list(port, request),
     },
@@ -30,7 +31,7 @@ export function limiterRoutes(port: Port, limits: LocalLimits): readonly HttpRou
       method: 'GET',
       ...ofOne,
       operation: 'getLimit',
-      summary: 'Show a limit and what it has counted',
+      ...DOCS.getLimit,
       answers: { 200: COUNTED_LIMIT },
       isVersioned: true,
       handle: (request) => show(port, request),
@@ -41,7 +42,7 @@ export function limiterRoutes(port: Port, limits: LocalLimits): readonly HttpRou
       audience: 'machine',
       needs: { operation: 'alter', ...OF_DOMAIN },
       operation: 'putLimit',
-      summary: 'Make a limit, or change it',
+      ...DOCS.putLimit,
       body: RULE,
       answers: { 200: LIMIT, 201: LIMIT },
       isVersioned: true,
@@ -53,7 +54,7 @@ export function limiterRoutes(port: Port, limits: LocalLimits): readonly HttpRou
       audience: 'machine',
       needs: { operation: 'delete', ...OF_DOMAIN },
       operation: 'deleteLimit',
-      summary: 'Delete a limit',
+      ...DOCS.deleteLimit,
       answers: { 200: COUNTED_LIMIT },
       isVersioned: true,
       handle: (request) => remove(port, request),
@@ -66,7 +67,7 @@ export function limiterRoutes(port: Port, limits: LocalLimits): readonly HttpRou
       needs: { operation: 'read', ...OF_DOMAIN },
       group: 'Limits',
       operation: 'getTopKeys',
-      summary: 'Show the keys that use most of a limit',
+      ...DOCS.getTopKeys,
       parameters: NAME_PARAMETER,
       query: TOP_QUERY,
       readsItself: true,
@@ -125,16 +126,16 @@ function remove(port: Port, request: HttpRequest): Promise<HttpAnswer> {
 
 function top(port: Port, request: HttpRequest): Promise<HttpAnswer> {
   const name = request.parameters['name']!
-  const by = request.query['by'] === 'refused' ? 'refused' : 'used'
+  const by = request.query['by'] === 'rejected' ? 'rejected' : 'used'
   return answered(port, request, { kind: 'top', name, by }, (reply) => {
     if (!('top' in reply) || reply.top === null) return notFound(name)
     const { overMs, keys } = reply.top
-    return jsonAnswer(200, { name, over_ms: overMs, keys })
+    return jsonAnswer(200, { name, period_ms: overMs, keys })
   })
 }
 
 function notFound(name: string): HttpAnswer {
-  return problem('not-found', `there is no limit ${name}`)
+  return problem('not-found', `limit ${name} does not exist`)
 }
 
 function statesOf(reply: LimiterReply): readonly LimitState[] {
@@ -159,6 +160,6 @@ async function answered(
   // Whoever only looks has nothing made.
   if (command.kind !== 'set' && (await port.isUnused())) return answer({ limits: [] })
   const reply = await port.submit(domain, { ...command, domain } as LimiterCommand, request)
-  if (isRefused(reply)) return problem('not-ready', `${refusalText(reply)}: try again`)
+  if (isRefused(reply)) return problem('not-ready', `${refusalText(reply)}; try again`)
   return 'changed' in reply ? changedProblem(reply.changed) : answer(reply)
 }

@@ -33,8 +33,8 @@ it('a limit is made only where there is none, and changed and deleted only as it
   const late = await ask('PUT', 'one', old, 4)
   expect(late.status).toBe(412)
   expect(JSON.parse(late.text)).toMatchObject({
-    type: 'urn:millrace:problem:changed-meanwhile',
-    detail: `its ETag is ${changed.etag}: read it again`,
+    type: 'urn:millrace:problem:precondition-failed',
+    detail: `If-Match failed: the resource now has the ETag ${changed.etag}; read it again and retry`,
   })
   expect((await ask('DELETE', 'one', old)).status).toBe(412)
   expect((await ask('DELETE', 'one', { 'if-match': changed.etag! })).status).toBe(200)

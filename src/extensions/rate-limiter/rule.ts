@@ -1,4 +1,5 @@
 import {
+  algorithmOf,
   type Fields,
   fieldProblem,
   LIMIT_FIELDS,
@@ -17,7 +18,7 @@ export interface Rule extends LimitDefinition {
   /** Descriptors that it counts, by key: texts in which `*` stands for anything. Each text that a `*` stands for is counted apart. */
   readonly match?: Readonly<Record<string, string>>
   /** Limits that do not count the descriptors that this one counts: it stands in for them. */
-  readonly instead_of?: readonly string[]
+  readonly replaces?: readonly string[]
   /** The share of the limit that checks of a priority can use up; those of others can use all of it. */
   readonly shares?: Readonly<Record<string, number>>
   /** Counts what it would refuse, and refuses nothing. */
@@ -47,7 +48,7 @@ export const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$/
 /** The path beside those of limits. */
 const WATCH = 'watch'
 export const NAME_FORM =
-  'have 1 to 100 letters, digits, dots, hyphens and underscores, the first a letter or digit'
+  'have 1 to 100 letters, digits, dots, hyphens or underscores and start with a letter or digit'
 
 export function isName(value: unknown): value is string {
   return typeof value === 'string' && NAME.test(value)
@@ -71,19 +72,19 @@ const RULE_FIELDS: Fields<keyof Rule> = {
   match: {
     // An empty one would concern nobody, though it looks as if it did everybody.
     isRight: (value) => isRecordOf(value, isText) && Object.keys(value as object).length > 0,
-    form: `be an object of 1 to ${ENTRIES_MAX} texts such as {"user":"*"}, by names of letters and digits`,
+    form: `be an object with 1 to ${ENTRIES_MAX} string values and keys that start with a letter or digit, such as {"user":"*"}`,
   },
-  instead_of: {
+  replaces: {
     isRight: (value) =>
       Array.isArray(value) && value.length > 0 && value.length <= ENTRIES_MAX && value.every(isName),
-    form: `be a list of 1 to ${ENTRIES_MAX} names of limits`,
+    form: `be an array of 1 to ${ENTRIES_MAX} limit names`,
   },
   shares: {
     isRight: (value) => isRecordOf(value, (share) => typeof share === 'number' && share >= 0 && share <= 1),
-    form: 'be an object of numbers from 0 to 1 by priority, such as {"low":0.5}',
+    form: 'be an object that maps priorities to fractions from 0 to 1, such as {"low":0.5}',
   },
   shadow: { isRight: (value) => typeof value === 'boolean', form: 'be true or false' },
-  events: { isRight: isName, form: `be the name of a topic, and ${NAME_FORM}` },
+  events: { isRight: isName, form: `be a topic name and ${NAME_FORM}` },
   on_error: oneOf(['allow', 'deny']),
   mode: oneOf(MODES),
   sync: {
@@ -91,21 +92,22 @@ const RULE_FIELDS: Fields<keyof Rule> = {
       const ms = lengthMs(value)
       return ms !== null && ms >= SYNC_MS_MIN && ms <= SYNC_MS_MAX
     },
-    form: 'be a length from 10ms to 10s',
+    form: 'be a duration from 10ms to 10s',
   },
 }
 
 /** The rule of this name that `body` describes, or what is wrong with it, for whoever wrote it. */
 export function readRule(name: string, body: unknown): Rule | string {
-  if (!isName(name)) return `the name of a limit must ${NAME_FORM}`
+  if (!isName(name)) return `the limit name must ${NAME_FORM}`
   if (name === WATCH)
-    return `${WATCH} can't be the name of a limit: GET /v1/limits/${WATCH} shows all of them`
+    return `the limit name "${WATCH}" is reserved for GET /v1/limits/${WATCH}; choose another name`
   const problem = fieldProblem(body, RULE_FIELDS)
   if (problem !== null) return problem
   const given = body as Partial<Rule>
   if (given.name !== undefined && given.name !== name)
-    return `name must be left out, or be ${name} as in the path`
-  if (given.instead_of !== undefined && given.match === undefined) return 'instead_of goes with match'
+    return `name in the request body must be omitted or equal the name in the path (${name})`
+  if (given.replaces !== undefined && given.match === undefined)
+    return 'the field "replaces" requires the field "match", because it applies only to descriptor checks'
   const amount = given as LimitDefinition
   return limitProblem(given) ?? modeProblem(amount) ?? { name, ...amount }
 }
@@ -113,14 +115,15 @@ export function readRule(name: string, body: unknown): Rule | string {
 /** The reason for which a limit can't be of its mode, as a sentence; null: it can. */
 function modeProblem(rule: LimitDefinition & Partial<Rule>): string | null {
   const { mode = 'strict', sync, algorithm } = rule
-  if (mode === 'strict') return sync === undefined ? null : 'sync goes with the modes leased and eventual'
+  if (mode === 'strict')
+    return sync === undefined ? null : 'the field "sync" is valid only when mode is leased or eventual'
   if (algorithm === 'concurrency')
-    return 'mode must be strict for concurrency: places are given out by one alone'
+    return 'mode must be strict for a concurrency limit, because only the leader can assign slots'
   const syncMsMax = Math.floor(fullMsOf(rule) * SYNC_SHARE_MAX)
   if (syncMsMax < SYNC_MS_MIN)
-    return `mode must be strict for a limit that comes back within less than 100ms: this one does in ${fullMsOf(rule)}ms`
+    return `mode must be strict for a limit that refills in less than 100ms; this limit refills in ${fullMsOf(rule)}ms`
   if ((lengthMs(sync) ?? 0) <= syncMsMax) return null
-  return `sync must be at most ${syncMsMax}ms: a tenth of the time in which the limit comes back`
+  return `sync must be at most ${syncMsMax}ms, one tenth of the time that this limit takes to refill`
 }
 
 /** The `sync` of a limit in ms: if not said 100, or a tenth of the time in which it comes back where that is less. */
@@ -130,10 +133,10 @@ export function syncMsOf(rule: Rule): number {
 
 /** ms in which all of a limit comes back: its window, or for a bucket what it takes to fill it. Infinity where the calendar says it. */
 export function fullMsOf(rule: LimitDefinition): number {
-  const { algorithm = 'token_bucket', limit } = rule
+  const algorithm = algorithmOf(rule)
   const windowMs = windowMsOf(rule) ?? Number.POSITIVE_INFINITY
   if (algorithm !== 'token_bucket' && algorithm !== 'gcra') return windowMs
-  return (windowMs * meterOf(rule).limit) / limit
+  return (windowMs * meterOf(rule).limit) / rule.limit
 }
 
 /** The arithmetic of a rule. What brokers let pass too much of an `eventual` bucket is owed, up to a window of it. */

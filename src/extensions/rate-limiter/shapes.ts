@@ -38,7 +38,7 @@ export const DOMAIN_QUERY: Readonly<Record<string, JsonSchema>> = {
   domain: {
     ...NAMED,
     default: 'default',
-    description: 'The domain of the limits: each has names of its own.',
+    description: 'The domain (namespace) of the limits. Limit names are unique within a domain.',
   },
 }
 
@@ -49,7 +49,7 @@ export const CHECK_QUERY: Readonly<Record<string, JsonSchema>> = {
     type: 'string',
     enum: HEADER_FORMS,
     default: HEADER_FORMS[0],
-    description: 'The form of the headers of an answer to a single check.',
+    description: 'The style of the rate limit headers in the response to a single check.',
   },
 }
 
@@ -58,108 +58,151 @@ export const TOP_QUERY: Readonly<Record<string, JsonSchema>> = {
   ...DOMAIN_QUERY,
   by: {
     type: 'string',
-    enum: ['used', 'refused'],
+    enum: ['used', 'rejected'],
     default: 'used',
-    description: 'Those that used most, or were refused most.',
+    description: 'Whether to sort keys by allowed cost (`used`) or by rejected cost.',
   },
 }
 
 export const NAME_PARAMETER: Readonly<Record<string, JsonSchema>> = {
   name: {
     ...NAMED,
-    description: 'The name of the limit: letters, digits, dots, hyphens, underscores.',
+    description: 'The limit name: letters, digits, dots, hyphens and underscores.',
   },
 }
 
 const RULE_MEMBERS: Readonly<Record<string, JsonSchema>> = {
-  name: { ...NAMED, description: 'The name, as in the path.' },
-  algorithm: { type: 'string', enum: ALGORITHMS, description: '`token_bucket` if not said.' },
-  limit: wholeNumber(1, AMOUNT_MAX, 'The most that may be used in a window, or at once.'),
+  name: { ...NAMED, description: 'The limit name. Must equal the name in the path.' },
+  algorithm: {
+    type: 'string',
+    enum: ALGORITHMS,
+    description:
+      'The algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`.',
+  },
+  limit: wholeNumber(1, AMOUNT_MAX, 'Units allowed per window, or the number of slots for `concurrency`.'),
   window: {
     type: 'string',
     pattern: `${LENGTH.source}|^(day|week|month|year)$`,
-    description: 'A length such as `10s` or `1m`; for `fixed_window` also `day` to `year`.',
+    description:
+      'A duration such as `10s` or `1m`. `fixed_window` also accepts a calendar `day`, `week`, `month` or `year`.',
   },
-  zone: { ...STRING, description: 'The time zone of such a day, by its IANA name.' },
-  burst: wholeNumber(1, AMOUNT_MAX, 'The most that a bucket lets pass at once.'),
-  parts: wholeNumber(2, 120, 'The number of parts of a `sliding_counter`; 60 if not said.'),
+  zone: { ...STRING, description: 'The IANA time zone of a calendar window. Default: `UTC`.' },
+  burst: wholeNumber(
+    1,
+    AMOUNT_MAX,
+    'The maximum burst. Default: `limit` for `token_bucket`, 1 for `leaky_bucket` and `gcra`.',
+  ),
+  parts: wholeNumber(
+    2,
+    120,
+    'The number of sub-windows in a `sliding_window` or `sliding_counter`. Default: 60.',
+  ),
   rounding: {
     type: 'string',
     enum: ['interpolate', 'conservative'],
-    description: 'Of a `sliding_counter`; `interpolate` if not said.',
+    description:
+      'How a sliding window counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`.',
   },
-  lease: { ...LENGTH_OF_TIME, description: 'Of `concurrency`: a length after which a place is free again.' },
+  lease: {
+    ...LENGTH_OF_TIME,
+    description: 'For `concurrency`: the duration after which an unreleased slot is freed.',
+  },
   match: {
-    ...byName(TEXT, 'The descriptors that it counts, with `*` for any text.'),
+    ...byName(
+      TEXT,
+      'The descriptor attributes that select this limit. `*` is a wildcard, and each distinct value has its own quota.',
+    ),
     minProperties: 1,
   },
-  instead_of: {
+  replaces: {
     type: 'array',
     items: NAMED,
     minItems: 1,
     maxItems: ENTRIES_MAX,
-    description: 'The names of limits that do not count what this one counts.',
+    description: 'Other limits to skip when this limit matches a descriptor.',
   },
   shares: byName(
     { type: 'number', minimum: 0, maximum: 1 },
-    'The share of the limit that a priority can use up.',
+    'For each priority, the fraction of the limit that its checks may use.',
   ),
-  shadow: { ...BOOLEAN, description: 'True: it refuses nobody, and counts whom it would have refused.' },
-  events: { ...NAMED, description: 'The topic that is told each second whom it refused, or nearly.' },
+  shadow: {
+    ...BOOLEAN,
+    description: 'If true, the limit allows every check and only counts those it would have rejected.',
+  },
+  events: {
+    ...NAMED,
+    description:
+      'A topic that receives one record per second for each key that was rejected or near the limit.',
+  },
   on_error: {
     type: 'string',
     enum: ['allow', 'deny'],
-    description: 'The answer where the limiter cannot be asked; `allow` if not said.',
+    description: 'The result of a check when the rate limiter is unavailable. Default: `allow`.',
   },
-  mode: { type: 'string', enum: MODES, description: 'Who decides about checks; `strict` if not said.' },
+  mode: {
+    type: 'string',
+    enum: MODES,
+    description:
+      'The consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`.',
+  },
   sync: {
     ...LENGTH_OF_TIME,
-    description: 'A length, within which brokers tell what they let pass by themselves.',
+    description:
+      'How often brokers report usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter.',
   },
-  keys: wholeNumber(1, 10_000_000, 'The most keys whose use is kept; 100,000 if not said.'),
+  keys: wholeNumber(1, 10_000_000, 'The maximum number of keys to track. Default: 100,000.'),
 }
 
 /** The body of a PUT. */
 export const RULE: JsonSchema = {
   ...exactObject(RULE_MEMBERS, ['limit']),
   title: 'LimitDefinition',
-  description: 'A limit; docs/guides/rate-limiting.md tells more.',
+  description: 'The definition of a rate limit.',
 }
 
 /** The limit as it was given. */
 export const LIMIT: JsonSchema = {
   ...object(RULE_MEMBERS, ['name', 'limit']),
   title: 'Limit',
-  description: 'The limit.',
+  description: 'A rate limit.',
 }
 
 const COUNTS: JsonSchema = {
   ...object(
     {
-      allowed: { ...COUNT, description: 'Checks that were allowed.' },
-      near: { ...COUNT, description: 'Those of them after which less than a fifth was left.' },
-      refused: { ...COUNT, description: 'Checks that were refused.' },
-      shadow: { ...COUNT, description: 'Checks that it would have refused, were it not in the shadow.' },
-      keys: { ...COUNT, description: 'Keys whose use is kept.' },
-      evicted: { ...COUNT, description: 'Keys that had to make room for others.' },
+      allowed: { ...COUNT, description: 'The number of allowed checks.' },
+      near: {
+        ...COUNT,
+        description: 'The number of allowed checks that left less than 20% of the limit remaining.',
+      },
+      rejected: { ...COUNT, description: 'The number of rejected checks.' },
+      shadow: {
+        ...COUNT,
+        description: 'The number of checks that the limit would have rejected if it were not in shadow mode.',
+      },
+      keys: { ...COUNT, description: 'The number of keys currently tracked.' },
+      evicted: {
+        ...COUNT,
+        description: 'The number of keys whose usage was discarded because of the key or memory cap.',
+      },
     },
-    ['allowed', 'near', 'refused', 'shadow', 'keys', 'evicted'],
+    ['allowed', 'near', 'rejected', 'shadow', 'keys', 'evicted'],
   ),
   title: 'LimitCounts',
-  description: 'What came of its checks since its machine began.',
+  description: 'Statistics of the limit. They restart at 0 after a broker restart or a failover.',
 }
 
 /** The limit, and what came of its checks. */
 export const COUNTED_LIMIT: JsonSchema = {
   ...object({ ...RULE_MEMBERS, counts: COUNTS }, ['name', 'limit', 'counts']),
-  title: 'CountedLimit',
-  description: 'The limit, with its counts.',
+  title: 'LimitWithCounts',
+  description: 'The rate limit and its statistics.',
 }
 
 export const LIMITS: JsonSchema = {
   title: 'LimitList',
   ...object({ limits: { type: 'array', items: COUNTED_LIMIT } }, ['limits']),
-  description: 'All limits of the domain.',
+  description: 'All rate limits in the domain.',
 }
 
 /** The keys that use most of a limit. */
@@ -168,64 +211,79 @@ export const TOP: JsonSchema = {
   ...object(
     {
       name: NAMED,
-      over_ms: { type: 'integer', description: 'The time that it tells of: one to two minutes.' },
+      period_ms: {
+        type: 'integer',
+        description: 'The period that the totals cover, in milliseconds: one to two minutes.',
+      },
       keys: {
         type: 'array',
-        description: 'At most 400, the first of them first.',
+        description: 'Up to 400 keys, highest first.',
         items: {
           title: 'TopKey',
           ...object(
             {
               key: STRING,
-              used: { ...COUNT, description: 'The sum of the costs that were allowed.' },
-              refused: { ...COUNT, description: 'The sum of the costs that were refused.' },
+              used: { ...COUNT, description: 'The total cost of allowed checks.' },
+              rejected: { ...COUNT, description: 'The total cost of rejected checks.' },
             },
-            ['key', 'used', 'refused'],
+            ['key', 'used', 'rejected'],
           ),
         },
       },
     },
-    ['name', 'over_ms', 'keys'],
+    ['name', 'period_ms', 'keys'],
   ),
-  description: 'The keys that use most of a limit.',
+  description: 'The busiest keys of the rate limit.',
 }
 
 /** The counts of limits as server-sent events. */
 export const WATCHED: JsonSchema = {
   type: 'string',
   contentMediaType: 'text/event-stream',
-  description: 'Server-sent events, one a second: `data` has `limits`, each with its `name` and `counts`.',
+  description: 'One server-sent event per second. Its `data` holds `limits`, each with `name` and `counts`.',
 }
 
-const KEY: JsonSchema = { ...TEXT, description: 'Whom it counts; without one all are counted together.' }
+const KEY: JsonSchema = {
+  ...TEXT,
+  description: 'What to limit by, such as a user ID or an IP address. Checks without a key share one quota.',
+}
 
 const CHECK: JsonSchema = {
   ...exactObject(
     {
-      name: { ...NAMED, description: 'The name of a limit.' },
+      name: { ...NAMED, description: 'The name of the limit to check.' },
       key: KEY,
       levels: {
         type: 'array',
         minItems: 1,
         maxItems: 16,
         items: { title: 'CheckLevel', ...exactObject({ name: NAMED, key: KEY }, ['name']) },
-        description: 'Several limits: all are charged, or none.',
+        description: 'Several limits to check atomically: either all are charged or none is.',
       },
-      descriptor: byName(TEXT, 'Texts by name: all limits count it whose `match` it has.'),
-      cost: wholeNumber(0, AMOUNT_MAX, '1 if not said; 0 only looks.'),
-      priority: { ...NAMED, description: 'A name that the `shares` of limits know.' },
+      descriptor: byName(
+        TEXT,
+        'Attributes of the request. The check applies every limit whose `match` they satisfy.',
+      ),
+      cost: wholeNumber(
+        0,
+        AMOUNT_MAX,
+        'The units to consume. 0 reads the quota without using it. Default: 1.',
+      ),
+      priority: { ...NAMED, description: 'The priority of the check, as named in the `shares` of a limit.' },
       action: {
         type: 'string',
         enum: ACTIONS,
-        description: '`check` if not said; `block` goes with `for`, `release` with `lease`.',
+        description:
+          'The operation to perform on the key. `block` requires `for`, and `release` requires `lease`. Default: `check`.',
       },
-      for: { ...LENGTH_OF_TIME, description: 'The length of a block, such as `10m`.' },
-      lease: { ...STRING, description: 'What a check was answered as its lease.' },
+      for: { ...LENGTH_OF_TIME, description: 'How long the `block` action rejects the key, such as `10m`.' },
+      lease: { ...STRING, description: 'The lease to release, as returned by an earlier check.' },
     },
     [],
   ),
   title: 'Check',
-  description: 'One check. It names its limits by `name`, `levels` or `descriptor`.',
+  description:
+    'One rate limit check. Select its limits with exactly one of `name`, `levels` or `descriptor`.',
 }
 
 /** A number of proto3, which may come as text too. */
@@ -249,7 +307,7 @@ const GUBERNATOR_REQUESTS: JsonSchema = {
       },
     },
   },
-  description: 'Those of gubernator’s GetRateLimits.',
+  description: "A batch in the format of Gubernator's GetRateLimits.",
 }
 
 /** The body of a request for checks. */
@@ -257,22 +315,42 @@ export const CHECKS: JsonSchema = {
   title: 'Checks',
   anyOf: [
     CHECK,
-    { type: 'array', minItems: 1, maxItems: 1000, items: CHECK, description: 'Up to 1,000 of them.' },
+    {
+      type: 'array',
+      minItems: 1,
+      maxItems: 1000,
+      items: CHECK,
+      description: 'A batch of up to 1,000 checks.',
+    },
     GUBERNATOR_REQUESTS,
   ],
-  description: 'What is to be checked.',
+  description: 'One check, an array of checks, or a Gubernator batch.',
 }
 
 const RESULT_MEMBERS: Readonly<Record<string, JsonSchema>> = {
   allowed: BOOLEAN,
-  name: { type: ['string', 'null'], description: 'The limit that is closest to its end.' },
+  name: {
+    type: ['string', 'null'],
+    description: 'The most restrictive limit that applied, or null if no limit applied.',
+  },
   limit: { type: ['integer', 'null'] },
-  remaining: { type: ['integer', 'null'], description: 'null: there is no end to it.' },
-  reset_ms: { type: 'number', minimum: 0, description: 'ms until more is left than now.' },
-  retry_after_ms: { type: ['number', 'null'], description: 'null: it will never be allowed.' },
-  refused_by: { type: 'array', items: NAMED, description: 'The limits that refuse.' },
-  lease: { ...STRING, description: 'The place in a limit of `concurrency`, for `release`.' },
-  error: { ...STRING, description: 'Why the limiter could not be asked.' },
+  remaining: { type: ['integer', 'null'], description: 'The units remaining, or null if no limit applied.' },
+  reset_ms: {
+    type: 'number',
+    minimum: 0,
+    description: 'Milliseconds until the remaining quota next increases.',
+  },
+  retry_after_ms: {
+    type: ['number', 'null'],
+    description:
+      'Milliseconds until the same check can be allowed: 0 if it was allowed, null if it never can be.',
+  },
+  rejected_by: { type: 'array', items: NAMED, description: 'The limits that rejected the check.' },
+  lease: { ...STRING, description: 'The lease on a `concurrency` slot. Pass it to the `release` action.' },
+  error: {
+    ...STRING,
+    description: 'Why the check could not be evaluated. If `allowed` is present, it comes from `on_error`.',
+  },
 }
 
 const RESULT: JsonSchema = {
@@ -283,19 +361,19 @@ const RESULT: JsonSchema = {
 
 const LISTED_RESULT: JsonSchema = {
   ...object(RESULT_MEMBERS, []),
-  title: 'ListedResult',
-  description: 'The result of one of several checks; where its limit is not there, `error` alone.',
+  title: 'BatchCheckResult',
+  description: 'The result of one check in a batch. If the limit does not exist, only `error` is present.',
 }
 
 /** The answer to checks that are allowed, or to several. */
 export const RESULTS: JsonSchema = {
-  title: 'CheckAnswer',
+  title: 'CheckResponse',
   anyOf: [
     RESULT,
     {
-      title: 'ListedResults',
+      title: 'BatchCheckResponse',
       ...object({ results: { type: 'array', items: LISTED_RESULT } }, ['results']),
-      description: 'The answer to several checks, in their order.',
+      description: 'The results of a batch, in request order.',
     },
     {
       title: 'GubernatorResponses',
@@ -320,13 +398,14 @@ export const RESULTS: JsonSchema = {
         },
         ['responses'],
       ),
-      description: 'The answer to gubernator’s requests.',
+      description: "The results in the format of Gubernator's GetRateLimits.",
     },
   ],
-  description: 'What came of it.',
+  description:
+    'The check was allowed, the action was applied, or the batch was processed. In a batch, read the outcome of each result.',
 }
 
-/** The answer to a check that is refused. */
+/** The answer to a check that is rejected. */
 export const REFUSED: JsonSchema = {
   ...object(
     {
@@ -338,7 +417,8 @@ export const REFUSED: JsonSchema = {
     },
     ['type', 'title', 'status', 'allowed'],
   ),
-  title: 'Refusal',
+  title: 'RateLimitExceeded',
   contentMediaType: 'application/problem+json',
-  description: 'A limit refuses it: a problem, with the result.',
+  description:
+    'A rate limit rejected the check. The body is a problem document that includes the check result.',
 }

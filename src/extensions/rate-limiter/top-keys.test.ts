@@ -5,7 +5,7 @@ import { TopKeys } from './top-keys.ts'
 
 const MINUTE_MS = 60_000
 
-it('the keys that used most, and were refused most, are told in order', () => {
+it('the keys that used most, and were rejected most, are told in order', () => {
   const top = new TopKeys(new ByteAccount(10_000))
   top.add('ann', 2, true, 0)
   top.add('bob', 3, true, 0)
@@ -13,11 +13,11 @@ it('the keys that used most, and were refused most, are told in order', () => {
   expect(top.list('used', 30_000)).toEqual({
     overMs: 90_000,
     keys: [
-      { key: 'bob', used: 3, refused: 0 },
-      { key: 'ann', used: 2, refused: 5 },
+      { key: 'bob', used: 3, rejected: 0 },
+      { key: 'ann', used: 2, rejected: 5 },
     ],
   })
-  expect(top.list('refused', 30_000).keys).toEqual([{ key: 'ann', used: 2, refused: 5 }])
+  expect(top.list('rejected', 30_000).keys).toEqual([{ key: 'ann', used: 2, rejected: 5 }])
 })
 
 it('what was used is forgotten when another minute is over', () => {
@@ -61,5 +61,5 @@ it('of any number of keys, whoever asks for more than a hundredth is there, and 
 it('a limit without memory left goes on without them', () => {
   const top = new TopKeys(new ByteAccount(200))
   for (const key of ['ann', 'bob']) top.add(key, 1, true, 0)
-  expect(top.list('used', 0).keys).toEqual([{ key: 'ann', used: 1, refused: 0 }])
+  expect(top.list('used', 0).keys).toEqual([{ key: 'ann', used: 1, rejected: 0 }])
 })

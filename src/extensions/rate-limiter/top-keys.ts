@@ -29,11 +29,11 @@ export class TopKeys {
   list(by: keyof KeyUse, nowMs: number): TopList {
     this.#turnTo(nowMs)
     const sums = new Map(this.#before.entries())
-    for (const [key, { used, refused }] of this.#now.entries()) {
+    for (const [key, { used, rejected }] of this.#now.entries()) {
       const before = sums.get(key)
-      sums.set(key, { used: used + (before?.used ?? 0), refused: refused + (before?.refused ?? 0) })
+      sums.set(key, { used: used + (before?.used ?? 0), rejected: rejected + (before?.rejected ?? 0) })
     }
-    const keys = Array.from(sums, ([key, { used, refused }]) => ({ key, used, refused }))
+    const keys = Array.from(sums, ([key, { used, rejected }]) => ({ key, used, rejected }))
       .filter((one) => one[by] > 0)
       .sort((one, other) => other[by] - one[by])
     return { overMs: nowMs - (this.#period - 1) * PERIOD_MS, keys }

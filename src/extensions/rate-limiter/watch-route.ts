@@ -3,7 +3,8 @@ import type { HttpAnswer, HttpRequest, HttpRoute } from '../../base/http-route.t
 import { isRefused, type Refused } from '../../machine/answers.ts'
 import type { RoutePort } from '../../machine/system/system.ts'
 import type { LimiterCommand, LimiterReply } from './machine.ts'
-import { problem } from './problem.ts'
+import { problem, refusalText } from './problem.ts'
+import { DOCS } from './route-docs.ts'
 import { isName, NAME_FORM } from './rule.ts'
 import { DOMAIN_QUERY, WATCHED } from './shapes.ts'
 
@@ -19,7 +20,7 @@ export function watchRoute(port: Port): HttpRoute {
     waits: true,
     group: 'Limits',
     operation: 'watchLimits',
-    summary: 'Watch the counts of all limits',
+    ...DOCS.watchLimits,
     query: DOMAIN_QUERY,
     readsItself: true,
     answers: { 200: WATCHED },
@@ -30,9 +31,10 @@ export function watchRoute(port: Port): HttpRoute {
 async function watch(port: Port, { query, aborted }: HttpRequest): Promise<HttpAnswer> {
   const { domain = 'default' } = query
   if (!isName(domain)) return problem('bad-request', `domain must ${NAME_FORM}`)
-  if (await port.isUnused()) return problem('not-found', 'there are no limits to watch: make one first')
+  if (await port.isUnused())
+    return problem('not-found', 'there are no rate limits to watch; create a limit first')
   const first = await port.submit(domain, { kind: 'list', domain, name: null }, null)
-  if (isRefused(first)) return problem('not-ready', `the limiter is ${first.refused}: try again`)
+  if (isRefused(first)) return problem('not-ready', `${refusalText(first)}; try again`)
   return eventsAnswer(events(port, domain, first, aborted))
 }
 

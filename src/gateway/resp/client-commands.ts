@@ -7,28 +7,30 @@ const REDIS_VERSION = '7.0.0'
 const PONG: RespLine = { sign: '+', line: 'PONG' }
 /** Names are shown to others, in lines of words. */
 const NAME = /^[!-~]{0,100}$/
-const NAME_FAULT = respError('ERR a name has up to 100 characters, and neither spaces nor line ends')
+const NAME_FAULT = respError(
+  'ERR client names must have at most 100 characters and cannot contain spaces, newlines or special characters',
+)
 
 /** The commands about the connection of a client, which clients send when they connect. */
 export const CLIENT_COMMANDS: readonly ServedCommand[] = [
   {
     name: 'PING',
     usage: '[message]',
-    summary: 'Answers PONG, or the message',
+    summary: 'Returns PONG, or the given message',
     needs: 'nothing',
     handle: (call) => (call.count === 0 ? PONG : call.bytes(0)),
   },
   {
     name: 'ECHO',
     usage: 'message',
-    summary: 'Answers the message',
+    summary: 'Returns the given message',
     needs: 'nothing',
     handle: (call) => call.bytes(0),
   },
   {
     name: 'HELLO',
     usage: '[protocol] [option] ...',
-    summary: 'Chooses version 2 or 3 of RESP, and tells of the server',
+    summary: 'Selects RESP version 2 or 3 and returns server information',
     needs: 'nothing',
     isForEverybody: true,
     handle: hello,
@@ -36,7 +38,7 @@ export const CLIENT_COMMANDS: readonly ServedCommand[] = [
   {
     name: 'AUTH',
     usage: '[username] password',
-    summary: 'Says who you are, by a password, a token or an API key',
+    summary: 'Authenticates the connection with a password, a token or an API key',
     needs: 'nothing',
     isForEverybody: true,
     async handle(call, { login }) {
@@ -47,22 +49,22 @@ export const CLIENT_COMMANDS: readonly ServedCommand[] = [
   {
     name: 'SELECT',
     usage: 'index',
-    summary: 'Chooses a database: there is 0',
+    summary: 'Selects a database; only database 0 exists',
     needs: 'nothing',
     handle: (call) =>
-      call.integer(0) === 0 ? RESP_OK : respError('ERR DB index is out of range: there is 0'),
+      call.integer(0) === 0 ? RESP_OK : respError('ERR DB index is out of range: only database 0 exists'),
   },
   {
     name: 'CLIENT',
     usage: 'subcommand [argument] ...',
-    summary: 'Says or answers something about this connection: SETNAME, GETNAME, SETINFO, ID or INFO',
+    summary: 'Gets or sets properties of this connection: SETNAME, GETNAME, SETINFO, ID or INFO',
     needs: 'nothing',
     handle: clientCommand,
   },
   {
     name: 'QUIT',
     usage: '',
-    summary: 'Closes the connection when all is answered',
+    summary: 'Closes the connection after all pending replies are sent',
     needs: 'nothing',
     isForEverybody: true,
     handle(_call, client) {
@@ -73,7 +75,7 @@ export const CLIENT_COMMANDS: readonly ServedCommand[] = [
   {
     name: 'RESET',
     usage: '',
-    summary: 'Has the connection be as it was at first',
+    summary: 'Resets the connection to its initial state',
     needs: 'nothing',
     handle(_call, client) {
       client.protocol = 2
@@ -87,8 +89,7 @@ export const CLIENT_COMMANDS: readonly ServedCommand[] = [
 /** `HELLO [2|3 [AUTH username password] [SETNAME name]]`: all of it counts, or nothing. */
 function hello(call: RespCall, client: RespClient): RespValue | Promise<RespValue> {
   const protocol = call.count === 0 ? client.protocol : call.integer(0)
-  if (protocol !== 2 && protocol !== 3)
-    return respError('NOPROTO unsupported protocol version: there are 2 and 3')
+  if (protocol !== 2 && protocol !== 3) return respError('NOPROTO unsupported protocol version: use 2 or 3')
   let name: string | null = null
   let user: readonly [name: string, password: string] | null = null
   for (let at = 1; at < call.count; at += 2) {
@@ -145,7 +146,7 @@ function clientCommand(call: RespCall, client: RespClient): RespValue {
     }
     default:
       return respError(
-        `ERR unknown subcommand '${shown(subcommand)}' of CLIENT, or a wrong number of arguments: there are SETNAME name, GETNAME, SETINFO LIB-NAME|LIB-VER value, ID and INFO`,
+        `ERR unknown subcommand '${shown(subcommand)}' or wrong number of arguments for CLIENT; supported: SETNAME name, GETNAME, SETINFO LIB-NAME|LIB-VER value, ID, INFO`,
       )
   }
 }
@@ -154,7 +155,10 @@ function setInfo(client: RespClient, attribute: string, value: string): RespLine
   if (!NAME.test(value)) return NAME_FAULT
   if (attribute === 'LIB-NAME') client.library = value
   else if (attribute === 'LIB-VER') client.libraryVersion = value
-  else return respError(`ERR unrecognized option '${shown(attribute)}': there are LIB-NAME and LIB-VER`)
+  else
+    return respError(
+      `ERR unrecognized option '${shown(attribute)}' for CLIENT SETINFO; use LIB-NAME or LIB-VER`,
+    )
   return RESP_OK
 }
 

@@ -7,7 +7,7 @@ export function commandCommand(served: () => ServedCommands): ServedCommand {
   return {
     name: 'COMMAND',
     usage: '[subcommand] [name] ...',
-    summary: 'Tells of the commands that are served: COUNT, LIST, INFO or DOCS',
+    summary: 'Describes the supported commands: COUNT, LIST, INFO or DOCS',
     needs: 'nothing',
     handle: (call) => answer(call, served()),
   }
@@ -31,7 +31,7 @@ function answer(call: RespCall, served: ServedCommands): RespValue {
     }
     default:
       return respError(
-        `ERR unknown subcommand '${shown(subcommand)}' of COMMAND: there are COUNT, LIST, INFO and DOCS`,
+        `ERR unknown subcommand '${shown(subcommand)}' for COMMAND; supported: COUNT, LIST, INFO, DOCS`,
       )
   }
 }

@@ -63,24 +63,27 @@ it('numbers are exact, or none', () => {
 
 describe('what is no command is refused by name', () => {
   it.each([
-    ['*1025\r\n', `invalid multibulk length: at most ${WORDS_MAX} are taken`],
-    [`*1\r\n$${WORD_BYTES_MAX + 1}\r\n`, `invalid bulk length: at most ${WORD_BYTES_MAX} bytes are taken`],
-    ['*1\r\n$-1\r\n', `invalid bulk length: at most ${WORD_BYTES_MAX} bytes are taken`],
+    ['*1025\r\n', `invalid multibulk length: the maximum is ${WORDS_MAX} arguments`],
+    [`*1\r\n$${WORD_BYTES_MAX + 1}\r\n`, `invalid bulk length: the maximum is ${WORD_BYTES_MAX} bytes`],
+    ['*1\r\n$-1\r\n', `invalid bulk length: the maximum is ${WORD_BYTES_MAX} bytes`],
     [`*${'9'.repeat(30)}`, 'invalid length'],
     ['*\r\n', 'invalid length'],
     ['*1\r\n:5\r\n', "expected '$' and the length of an argument"],
-    ['*1\r\n$2\r\nabcd', 'an argument is longer than it says'],
+    ['*1\r\n$2\r\nabcd', 'an argument is longer than its declared length'],
     ['x'.repeat(5000), 'too big inline request'],
-    ['\x16\x03\x01\x02\x00', "expected '*': this is no RESP, nor TLS"],
-    ['GET / HTTP/1.1\r\n', 'HTTP is served at another port'],
-    ['POST /v1/limit-checks\r\n', 'HTTP is served at another port'],
-    ['Host: 127.0.0.1:6380\r\n', 'HTTP is served at another port'],
+    [
+      '\x16\x03\x01\x02\x00',
+      "expected '*' but got binary data; check that the client uses RESP and that its TLS setting matches this port",
+    ],
+    ['GET / HTTP/1.1\r\n', "received an HTTP request on the Redis port; use the broker's HTTP port"],
+    ['POST /v1/limit-checks\r\n', "received an HTTP request on the Redis port; use the broker's HTTP port"],
+    ['Host: 127.0.0.1:6380\r\n', "received an HTTP request on the Redis port; use the broker's HTTP port"],
   ])('%j', (text, fault) => {
     expect(commandsOf(Buffer.from(text))).toMatchObject({ commands: [], fault: `Protocol error: ${fault}` })
   })
 
   it('also where a command is too long by many words', () => {
     const words = Array.from({ length: 3 }, () => 'x'.repeat(WORD_BYTES_MAX))
-    expect(commandsOf(arrayOf(words)).fault).toMatch(/too big a command/)
+    expect(commandsOf(arrayOf(words)).fault).toMatch(/command too large/)
   })
 })

@@ -84,7 +84,8 @@ export class CommandReader implements RespCall {
     let at = this.#readNumber(start + 1, end)
     if (at < 0) return at
     const count = this.#number
-    if (count > WORDS_MAX) return this.#refuse(`invalid multibulk length: at most ${WORDS_MAX} are taken`)
+    if (count > WORDS_MAX)
+      return this.#refuse(`invalid multibulk length: the maximum is ${WORDS_MAX} arguments`)
     for (let index = 0; index < count; index++) {
       if (at >= end) return MORE
       if (this.#bytes[at] !== DOLLAR) return this.#refuse("expected '$' and the length of an argument")
@@ -92,15 +93,15 @@ export class CommandReader implements RespCall {
       if (at < 0) return at
       const length = this.#number
       if (length < 0 || length > WORD_BYTES_MAX)
-        return this.#refuse(`invalid bulk length: at most ${WORD_BYTES_MAX} bytes are taken`)
+        return this.#refuse(`invalid bulk length: the maximum is ${WORD_BYTES_MAX} bytes`)
       this.#starts[index] = at
       this.#ends[index] = at + length
       at += length + 2
       if (at - start > COMMAND_BYTES_MAX)
-        return this.#refuse(`too big a command: at most ${COMMAND_BYTES_MAX} bytes are taken`)
+        return this.#refuse(`command too large: the maximum is ${COMMAND_BYTES_MAX} bytes`)
       if (at > end) return MORE
       if (this.#bytes[at - 2] !== CR || this.#bytes[at - 1] !== LF)
-        return this.#refuse('an argument is longer than it says')
+        return this.#refuse('an argument is longer than its declared length')
     }
     this.wordCount = Math.max(0, count)
     return at
@@ -128,7 +129,9 @@ export class CommandReader implements RespCall {
     const first = bytes[start]!
     // TLS begins with 22, and most of what is no text soon has such a byte too.
     if (first < SPACE && first !== CR && first !== LF && first !== TAB)
-      return this.#refuse("expected '*': this is no RESP, nor TLS")
+      return this.#refuse(
+        "expected '*' but got binary data; check that the client uses RESP and that its TLS setting matches this port",
+      )
     const lineEnd = Math.min(end, start + LINE_BYTES_MAX)
     let at = start
     let count = 0
@@ -147,7 +150,7 @@ export class CommandReader implements RespCall {
     }
     this.wordCount = count
     if (count > 0 && (HTTP_WORD.test(this.name) || this.text(count - 2).startsWith('HTTP/')))
-      return this.#refuse('HTTP is served at another port')
+      return this.#refuse("received an HTTP request on the Redis port; use the broker's HTTP port")
     return at + 1
   }
 

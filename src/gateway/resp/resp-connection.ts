@@ -26,9 +26,11 @@ const LOGIN_MS_MAX = 10_000
 /** The time that a client has to close a connection that was ended here. */
 const LINGER_MS_MAX = 5_000
 
-const OVERLOADED = respError('BUSY too many commands of all clients are under way: try again')
-const ELSEWHERE = respError('NOPERM this command is for clients on the machine of the broker')
-const FAILED = respError('ERR the command has failed: the log of the broker says more')
+const OVERLOADED = respError('BUSY the broker has too many Redis commands in progress; try again')
+const ELSEWHERE = respError(
+  'NOPERM this command requires an authenticated user or a connection from localhost',
+)
+const FAILED = respError('ERR internal error while running the command; see the broker log for details')
 
 /** The parts that the connections of one listener share. */
 export interface RespSetting {
@@ -155,7 +157,7 @@ export class RespConnection implements RespClient, DirectReader {
   checkProgress(nowMs: number): void {
     if (this.login.fault === null || this.login.isUnderWay) this.#admittedMs = nowMs
     else if (nowMs - this.#admittedMs >= LOGIN_MS_MAX) {
-      this.#tell('client has not said who it is in time')
+      this.#tell('client did not authenticate in time')
       this.destroy()
       return
     }
@@ -172,10 +174,10 @@ export class RespConnection implements RespClient, DirectReader {
       if (stillMs >= LINGER_MS_MAX) this.destroy()
     } else if (writableLength > 0) {
       if (stillMs < STALL_MS_MAX) return
-      this.#tell('client does not read its replies')
+      this.#tell('client stopped reading replies')
       this.destroy()
     } else if (this.#input.length > 0) {
-      if (stillMs >= STALL_MS_MAX) this.#refuse('Protocol error: the rest of a command did not come')
+      if (stillMs >= STALL_MS_MAX) this.#refuse('Protocol error: timed out waiting for the rest of a command')
     } else if (stillMs >= this.#setting.idleMsMax) this.destroy()
   }
 
@@ -184,7 +186,7 @@ export class RespConnection implements RespClient, DirectReader {
     const { length } = this.#input
     const start = length === 0 ? this.#handleAll(bytes, 0, count) : 0
     if (start < count && this.#isOpen && !this.#input.append(bytes, start, count))
-      this.#refuse('OOM too much has come of commands that are not complete: try again')
+      this.#refuse('OOM the buffer for partially received commands is full; reconnect and try again')
     if (length > 0) this.#handleInput()
     this.#flush()
   }
@@ -302,7 +304,7 @@ export class RespConnection implements RespClient, DirectReader {
   /** The reply to a command that has thrown. A fault of ours ends the process, here as everywhere. */
   #failed(error: unknown): RespValue {
     if (error instanceof AssertionError) throw error
-    this.#setting.log.log('error', 'a command of a Redis client failed', faultFields(error))
+    this.#setting.log.log('error', 'Redis command failed with an internal error', faultFields(error))
     return FAILED
   }
 
@@ -312,7 +314,7 @@ export class RespConnection implements RespClient, DirectReader {
       work()
     } catch (error) {
       if (error instanceof AssertionError) throw error
-      this.#setting.log.log('error', 'a connection of a Redis client failed', faultFields(error))
+      this.#setting.log.log('error', 'closed a Redis connection after an internal error', faultFields(error))
       this.destroy()
     }
   }
@@ -325,7 +327,7 @@ export class RespConnection implements RespClient, DirectReader {
   }
 
   #tell(reason: string): void {
-    this.#setting.log.log('warn', 'a Redis client is cut off', { client: this.address, reason })
+    this.#setting.log.log('warn', 'disconnected a Redis client', { client: this.address, reason })
   }
 
   /** Sends what there is. */

@@ -104,7 +104,7 @@ describe('a connection', () => {
     expect(await one.say('SLOW\r\n', '\r\n')).toBe(
       "-ERR wrong number of arguments for 'SLOW': it takes word\r\n",
     )
-    expect(await one.say('SLOW throws\r\n', '\r\n')).toMatch(/^-ERR the command has failed/)
+    expect(await one.say('SLOW throws\r\n', '\r\n')).toMatch(/^-ERR internal error while running the command/)
     expect(await one.say('AUTH secret\r\n', '\r\n')).toMatch(/without any password configured/)
     expect(await one.say('SELECT 1\r\nSELECT 0\r\n', 'OK\r\n')).toMatch(/^-ERR DB index is out of range/)
   })
@@ -114,7 +114,9 @@ describe('a connection', () => {
     const one = client()
     one.socket.write('PING\r\nGET / HTTP/1.1\r\nHost: here\r\nPING\r\n')
     await until(() => one.isClosed)
-    expect(one.heard).toBe('+PONG\r\n-ERR Protocol error: HTTP is served at another port\r\n')
+    expect(one.heard).toBe(
+      "+PONG\r\n-ERR Protocol error: received an HTTP request on the Redis port; use the broker's HTTP port\r\n",
+    )
   })
 
   it('is ended by QUIT, and by a client that has sent its last, when all is answered', async () => {
@@ -194,7 +196,7 @@ describe('the listener', () => {
     await unfinished.say('PING\r\nPIN', '\r\n')
     environment.advance(60_000)
     await until(() => unfinished.isClosed)
-    expect(unfinished.heard).toMatch(/-ERR Protocol error: the rest of a command did not come\r\n$/)
+    expect(unfinished.heard).toMatch(/-ERR Protocol error: timed out waiting for the rest of a command\r\n$/)
     expect(idle.isClosed).toBe(false)
     environment.advance(3_600_000)
     await until(() => idle.isClosed)

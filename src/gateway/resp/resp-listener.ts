@@ -99,7 +99,7 @@ export class RespListener {
       })
     })
     server.on('error', ({ message }) =>
-      listener.#setting.log.log('error', 'accepting failed', { reason: message }),
+      listener.#setting.log.log('error', 'failed to accept a Redis connection', { reason: message }),
     )
     listener.#sweepLater()
     return listener
@@ -133,8 +133,8 @@ export class RespListener {
     const { connectionsMax = CONNECTIONS_MAX, descriptors, environment } = this.#options
     const isFull = this.#connections.size >= connectionsMax
     if (isFull || descriptors?.take('other') === false) {
-      this.#setting.log.log('warn', 'a Redis client is refused', {
-        reason: isFull ? 'too many connections' : 'open files used up',
+      this.#setting.log.log('warn', 'rejected a Redis connection', {
+        reason: isFull ? 'too many connections' : 'open file limit reached',
       })
       socket.on('error', () => {})
       socket.end('-ERR max number of clients reached\r\n', () => socket.destroy())
@@ -162,7 +162,7 @@ export class RespListener {
     return {
       name: 'INFO',
       usage: '[section] ...',
-      summary: 'Tells of the server and its clients, whatever section is asked for',
+      summary: 'Returns server and client information; the section argument is ignored',
       needs: 'nothing',
       handle: () => {
         const uptimeMs = this.#options.environment.monotonicMs() - this.#startMs

@@ -15,7 +15,7 @@ const NOT_LOGGED_IN = respError('NOAUTH Authentication required.')
 const WRONG = respError('WRONGPASS invalid username-password pair or user is disabled.')
 /** Clients that were given a password for nothing know it by these words, and go on without. */
 const NO_PASSWORD = respError(
-  'ERR AUTH was called without any password configured for the default user: nobody has to say who they are here',
+  'ERR AUTH was called without any password configured for the default user: authentication is disabled on this listener',
 )
 
 /** The user as whom one client of Redis is served, and what it may do. */

@@ -62,10 +62,10 @@ export class ServedCommands {
   find(name: string, count: number): ServedCommand | RespLine {
     const found = this.#commands.get(name)
     if (found === undefined)
-      return respError(`ERR unknown command '${shown(name)}': there are ${this.names.join(', ')}`)
+      return respError(`ERR unknown command '${shown(name)}'; supported commands: ${this.names.join(', ')}`)
     if (count < found.min || count > found.max)
       return respError(
-        `ERR wrong number of arguments for '${name}': it takes ${found.command.usage || 'none'}`,
+        `ERR wrong number of arguments for '${name}'; expected: ${found.command.usage || 'no arguments'}`,
       )
     return found.command
   }

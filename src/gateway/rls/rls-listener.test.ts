@@ -52,7 +52,10 @@ it('a call that fails is answered, and the next one is served', async () => {
     return Buffer.from('ok')
   })
   const ask = client()
-  expect(await ask()).toMatchObject({ code: status.INTERNAL, details: 'the log of the broker says more' })
+  expect(await ask()).toMatchObject({
+    code: status.INTERNAL,
+    details: 'internal error; see the broker log for details',
+  })
   expect(await ask()).toEqual(Buffer.from('ok'))
 })
 

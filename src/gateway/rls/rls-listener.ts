@@ -40,7 +40,8 @@ const CALLS_MAX = 1_000
 const REQUEST_BYTES_MAX = 1024 * 1024
 /** The time after which a silent client is asked whether it is still there. */
 const KEEPALIVE_MS = 60_000
-const WHO = 'say who you are by the metadata authorization: Basic, or Bearer with a token or an API key'
+const WHO =
+  'authentication required: set the authorization metadata to Basic credentials, or to Bearer with a token or API key'
 
 /** The gRPC port for Envoy's questions about rate limits. */
 export class RlsListener {
@@ -87,7 +88,9 @@ export class RlsListener {
         resolve()
       })
     })
-    server.on('error', (error) => logger.error('accepting failed', { reason: error.message }))
+    server.on('error', (error) =>
+      logger.error('failed to accept a gRPC connection', { reason: error.message }),
+    )
     return listener
   }
 
@@ -144,8 +147,11 @@ export class RlsListener {
             queueMicrotask(() => {
               throw error
             })
-          this.#options.logger.error('a gRPC call failed', { path: method.path, ...faultFields(error) })
-          callback({ code: status.INTERNAL, details: 'the log of the broker says more' })
+          this.#options.logger.error('gRPC call failed with an internal error', {
+            path: method.path,
+            ...faultFields(error),
+          })
+          callback({ code: status.INTERNAL, details: 'internal error; see the broker log for details' })
         },
       )
     }

@@ -34,23 +34,23 @@ class GeneratedClient {
     try {
       limits.checkLimits(check).execute();
     } catch (ApiException error) {
-      Refusal refusal = new Gson().fromJson(error.getResponseBody(), Refusal.class);
-      facts.put("refused", List.of(error.getCode(), refusal.getRefusedBy()));
+      RateLimitExceeded refusal = new Gson().fromJson(error.getResponseBody(), RateLimitExceeded.class);
+      facts.put("refused", List.of(error.getCode(), refusal.getRejectedBy()));
     }
     List<Check> checks = List.of(new Check().name("login").key("bob"), new Check().name("none"));
     List<Boolean> allowed = new ArrayList<>();
-    for (ListedResult result :
-        limits.checkLimits(new Checks(checks)).execute().getListedResults().getResults())
+    for (BatchCheckResult result :
+        limits.checkLimits(new Checks(checks)).execute().getBatchCheckResponse().getResults())
       allowed.add(result.getAllowed());
     facts.put("several", allowed);
-    facts.put("counted", limits.getLimit("login").execute().getCounts().getRefused());
+    facts.put("counted", limits.getLimit("login").execute().getCounts().getRejected());
   }
 
   static void askCounters(CountersApi counters, Map<String, Object> facts) throws ApiException {
-    Addition views = new Addition().name("views").by(5_000_000_000L).get(true);
-    facts.put("added", counters.addToCounters("shop", new Additions(views)).execute().getAdded().getValue());
-    List<Addition> several = List.of(new Addition().name("views"), new Addition().name("orders"));
-    counters.addToCounters("shop", new Additions(several)).execute();
+    Increment views = new Increment().name("views").by(5_000_000_000L).get(true);
+    facts.put("added", counters.addToCounters("shop", new Increments(views)).execute().getIncrementResult().getValue());
+    List<Increment> several = List.of(new Increment().name("views"), new Increment().name("orders"));
+    counters.addToCounters("shop", new Increments(several)).execute();
     Map<String, String> values = new LinkedHashMap<>();
     for (Counter counter : counters.listCounters("shop").execute().getCounters())
       values.put(counter.getName(), counter.getValue());

@@ -6,8 +6,8 @@ import json
 import sys
 
 from millrace_client import (
-    Addition,
-    Additions,
+    Increment,
+    Increments,
     ApiClient,
     ApiException,
     Check,
@@ -34,15 +34,15 @@ with ApiClient(Configuration(host=url)) as client:
     try:
         limits.check_limits(check)
     except ApiException as error:
-        facts["refused"] = [error.status, error.data.refused_by]
+        facts["refused"] = [error.status, error.data.rejected_by]
     several = limits.check_limits(Checks([Check(name="login", key="bob"), Check(name="none")]))
     facts["several"] = [result.allowed for result in several.actual_instance.results]
-    facts["counted"] = limits.get_limit("login").counts.refused
+    facts["counted"] = limits.get_limit("login").counts.rejected
 
     counters = CountersApi(client)
-    added = counters.add_to_counters("shop", Additions(Addition(name="views", by=5_000_000_000, get=True)))
+    added = counters.add_to_counters("shop", Increments(Increment(name="views", by=5_000_000_000, get=True)))
     facts["added"] = added.actual_instance.value
-    counters.add_to_counters("shop", Additions([Addition(name="views"), Addition(name="orders")]))
+    counters.add_to_counters("shop", Increments([Increment(name="views"), Increment(name="orders")]))
     facts["counters"] = {each.name: each.value for each in counters.list_counters("shop").counters}
     facts["counter"] = counters.get_counter("shop", "views").value
 

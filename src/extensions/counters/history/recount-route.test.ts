@@ -61,7 +61,7 @@ describe('a recount', () => {
         client = await broker.connect()
       }
     }
-    expect(await recounted('votes/recount')).toEqual([{ equal: 6, different: 0, unseen: 0 }])
+    expect(await recounted('votes/recount')).toEqual([{ equal: 6, different: 0, unverified: 0 }])
   })
 
   it('tells of one counter what it came to, and of all others only what is wrong with them', async () => {
@@ -70,15 +70,15 @@ describe('a recount', () => {
     await ask('POST', 'counters/told', { name: 'new', by: 4 })
     const reason = expect.stringContaining('no history')
     expect(await recounted('told/recount')).toEqual([
-      { name: 'old', outcome: 'unseen', value: '1', reason },
-      { equal: 1, different: 0, unseen: 1 },
+      { name: 'old', outcome: 'unverified', value: '1', reason },
+      { equal: 1, different: 0, unverified: 1 },
     ])
     expect(await recounted('told/recount?name=new')).toEqual([
       { name: 'new', outcome: 'equal', value: '4', recounted: '4', since_ms: expect.any(Number) },
-      { equal: 1, different: 0, unseen: 0 },
+      { equal: 1, different: 0, unverified: 0 },
     ])
-    expect(await recounted('told/recount?prefix=n')).toEqual([{ equal: 1, different: 0, unseen: 0 }])
+    expect(await recounted('told/recount?prefix=n')).toEqual([{ equal: 1, different: 0, unverified: 0 }])
     expect((await ask('GET', 'counter-namespaces/told/recount?name=nowhere')).status).toBe(404)
-    expect(await recounted('nothing/recount')).toEqual([{ equal: 0, different: 0, unseen: 0 }])
+    expect(await recounted('nothing/recount')).toEqual([{ equal: 0, different: 0, unverified: 0 }])
   })
 })

@@ -7,6 +7,7 @@ import type { CounterCommand, CounterQuery, CounterReply } from '../counter-comm
 import { MACHINE_KEYS, machineKeyOf, nameFault } from '../counter-name.ts'
 import { Counters } from '../counters.ts'
 import { notFound, problem, refusedProblem } from '../problem.ts'
+import { DOCS } from '../route-docs.ts'
 import { NAMESPACE_PARAMETER } from '../shapes.ts'
 import { type DatedAccount, type Recounted, recount } from './recount.ts'
 import { RECOUNT_QUERY, RECOUNTED } from './shapes.ts'
@@ -31,7 +32,7 @@ export function recountRoute(port: Port): HttpRoute {
     readsItself: true,
     group: 'Counters',
     operation: 'recountCounters',
-    summary: 'Count counters again, and compare',
+    ...DOCS.recountCounters,
     parameters: NAMESPACE_PARAMETER,
     query: RECOUNT_QUERY,
     answers: { 200: RECOUNTED },
@@ -40,7 +41,11 @@ export function recountRoute(port: Port): HttpRoute {
       const { name, prefix = '' } = request.query
       const fault = nameFault(namespace, name)
       if (fault !== null) return problem('bad-request', fault)
-      if (running !== null) return problem('not-ready', 'this broker counts others again just now: try again')
+      if (running !== null)
+        return problem(
+          'not-ready',
+          'another recount is running on this broker; try again when it has finished',
+        )
       running = request
       const end = (): void => {
         if (running === request) running = null
@@ -67,7 +72,10 @@ async function begin(
   const names = name === undefined ? await namesIn(new Counters(port), namespace, prefix) : [name]
   if ('refused' in names) return refusedProblem(names)
   if (names.length > RECOUNT_MAX)
-    return problem('bad-request', `there are more than ${RECOUNT_MAX} counters: name a prefix of some`)
+    return problem(
+      'bad-request',
+      `a recount covers at most ${RECOUNT_MAX} counters; select fewer with a prefix`,
+    )
   const accounts = (await port.isUnused()) ? [] : await accountsOf(port, namespace, names)
   if ('refused' in accounts) return refusedProblem(accounts)
   if (name !== undefined && accounts.length === 0) return notFound(namespace, name)
@@ -117,7 +125,7 @@ async function* eventsOf(
   accounts: readonly DatedAccount[],
   end: () => void,
 ): AsyncGenerator<HttpEvent | null> {
-  const counts = { equal: 0, different: 0, unseen: 0 }
+  const counts = { equal: 0, different: 0, unverified: 0 }
   let id = 0
   try {
     const { sourceTopics: topics, environment } = port
@@ -140,8 +148,8 @@ async function* eventsOf(
   yield { id: `${id}`, data: counts }
 }
 
-function outcomeOf({ unseen, value, recounted }: Recounted): 'equal' | 'different' | 'unseen' {
-  if (unseen !== null) return 'unseen'
+function outcomeOf({ unseen, value, recounted }: Recounted): 'equal' | 'different' | 'unverified' {
+  if (unseen !== null) return 'unverified'
   return value === recounted ? 'equal' : 'different'
 }
 

@@ -35,10 +35,11 @@ interface Plan {
   unseen: string | null
 }
 
-const GONE = 'records of its topic are gone that were counted'
-const NO_HISTORY = 'no history is kept of what requests added, or of when it was reset'
-const OTHER_TOPIC = 'its topic was deleted, or is not counted any more'
-const UNREADABLE = 'its topic cannot be read now'
+const GONE = "some counted records have been deleted from the counter's topic"
+const NO_HISTORY =
+  'the namespace has no history of direct increments or resets for this counter (see history_retention)'
+const OTHER_TOPIC = "the counter's topic was deleted or no longer has counter.enable=true"
+const UNREADABLE = "the counter's topic is currently unreadable"
 /** Pages between two signs of life. */
 const PAGES_PER_SIGN = 100
 

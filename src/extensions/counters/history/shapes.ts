@@ -2,8 +2,8 @@ import type { JsonSchema } from '../../../base/http-route.ts'
 
 /** The query of a recount. */
 export const RECOUNT_QUERY: Readonly<Record<string, JsonSchema>> = {
-  name: { type: 'string', description: 'Only this counter.' },
-  prefix: { type: 'string', description: 'Only counters whose names begin with this.' },
+  name: { type: 'string', description: 'Verify only this counter.' },
+  prefix: { type: 'string', description: 'Verify only counters whose name starts with this prefix.' },
 }
 
 /** A recount as server-sent events. */
@@ -11,5 +11,5 @@ export const RECOUNTED: JsonSchema = {
   type: 'string',
   contentMediaType: 'text/event-stream',
   description:
-    'Server-sent events: each counter that is different or could not be seen, and at last how many of each there are.',
+    'Server-sent events: one for each counter that differs or could not be verified, then one with the totals.',
 }

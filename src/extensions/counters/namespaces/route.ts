@@ -6,6 +6,7 @@ import type { RoutePort } from '../../../machine/system/system.ts'
 import type { CounterCommand, CounterQuery, CounterReply } from '../counter-command.ts'
 import { Counters } from '../counters.ts'
 import { refusedProblem } from '../problem.ts'
+import { DOCS } from '../route-docs.ts'
 import { OF_EVERY } from '../routes.ts'
 import { SETTINGS } from '../settings/shapes.ts'
 import { NAMESPACE_PARAMETER } from '../shapes.ts'
@@ -23,19 +24,23 @@ const NAMESPACES: JsonSchema = {
           ...object(
             {
               name: NAMESPACE_PARAMETER['namespace']!,
-              counters: { type: 'integer', minimum: 0, description: 'How many there are.' },
+              counters: {
+                type: 'integer',
+                minimum: 0,
+                description: 'The number of counters in the namespace.',
+              },
               settings: SETTINGS,
             },
             ['name', 'counters'],
           ),
         },
-        description: 'In the order of their names.',
+        description: 'The namespaces, sorted by name.',
       },
       next: NEXT_PAGE,
     },
     ['namespaces', 'next'],
   ),
-  description: 'A page of namespaces, those with settings and no counters too.',
+  description: 'A page of namespaces, including those that have settings but no counters.',
 }
 
 /** The HTTP route that lists the namespaces of counters; see docs/guides/counters.md. */
@@ -47,7 +52,7 @@ export function namespacesRoute(port: RoutePort<CounterCommand, CounterReply, Co
     ...OF_EVERY,
     needs: 'admission',
     operation: 'listNamespaces',
-    summary: 'List the namespaces of counters',
+    ...DOCS.listNamespaces,
     query: pageQuery('namespaces'),
     answers: { 200: NAMESPACES },
     handle: (request) => list(counters, request),

@@ -39,12 +39,12 @@ it('the parts of a counter are told apart over HTTP, also after a restart', asyn
 
 it.each([
   [{ ...PART, origin: 'a b' }, 'origin must have 1 to 249 letters'],
-  [{ ...PART, epoch: -1 }, 'epoch must be a whole number'],
-  [{ ...PART, up: 12 }, 'up must be a whole number from 0 on, as a text'],
-  [{ ...PART, down: '-2' }, 'down must be a whole number'],
-  [{ origin: 'berlin', epoch: 1, up: '1' }, 'down is missing'],
-  [{ ...PART, value: '3' }, 'there is no field "value"'],
-  [[PART], 'it must be a JSON object'],
+  [{ ...PART, epoch: -1 }, 'epoch must be an integer'],
+  [{ ...PART, up: 12 }, 'up must be a string that contains a non-negative integer'],
+  [{ ...PART, down: '-2' }, 'down must be a string that contains a non-negative integer'],
+  [{ origin: 'berlin', epoch: 1, up: '1' }, 'down is required'],
+  [{ ...PART, value: '3' }, 'unknown field "value"'],
+  [[PART], 'expected a JSON object'],
 ])('what is no part is refused with what to do: %j', async (body, detail) => {
   expect(await ask('web/other/parts', body)).toMatchObject({
     status: 400,

@@ -6,6 +6,7 @@ import type { CounterCommand, CounterQuery, CounterReply } from '../counter-comm
 import { machineKeyOf, NAMESPACE } from '../counter-name.ts'
 import { Counters } from '../counters.ts'
 import { notFound, pathFault, problem, refusedProblem } from '../problem.ts'
+import { DOCS } from '../route-docs.ts'
 import { FAULTS, OF_EVERY, WRITING } from '../routes.ts'
 import { COUNTER_PARAMETERS } from '../shapes.ts'
 import { amountOf, type Part } from './parts.ts'
@@ -15,12 +16,12 @@ type Port = RoutePort<CounterCommand, CounterReply, CounterQuery>
 
 const AMOUNT = {
   isRight: (value: unknown) => typeof value === 'string' && /^\d{1,40}$/.test(value),
-  form: 'be a whole number from 0 on, as a text',
+  form: 'be a string that contains a non-negative integer',
 }
 const FIELDS: Fields<'origin' | keyof Part> = {
   origin: {
     isRight: (value) => typeof value === 'string' && NAMESPACE.test(value),
-    form: 'have 1 to 249 letters, digits, dots, hyphens and underscores',
+    form: 'have 1 to 249 letters, digits, dots, hyphens or underscores',
   },
   epoch: wholeNumber(0, Number.MAX_SAFE_INTEGER - 1),
   up: AMOUNT,
@@ -36,7 +37,7 @@ export function partsRoutes(port: Port): readonly HttpRoute[] {
       method: 'GET',
       ...route,
       operation: 'getCounterParts',
-      summary: 'Show what this cluster and others have added to a counter',
+      ...DOCS.getCounterParts,
       answers: { 200: PARTS },
       handle: (request) => pathFault(request) ?? show(port, request),
     },
@@ -45,7 +46,7 @@ export function partsRoutes(port: Port): readonly HttpRoute[] {
       ...route,
       needs: WRITING,
       operation: 'mergeCounterPart',
-      summary: 'Bring in what another cluster has added to a counter',
+      ...DOCS.mergeCounterPart,
       body: BROUGHT_PART,
       answers: { 200: MERGED },
       handle: (request) => pathFault(request) ?? merge(counters, request),
@@ -75,10 +76,11 @@ async function merge(counters: Counters, request: HttpRequest): Promise<HttpAnsw
   const { origin, epoch, up, down } = request.body as { readonly origin: string } & Part
   const missing = Object.keys(FIELDS).find((field) => !Object.hasOwn(request.body as object, field))
   if (missing !== undefined)
-    return problem('bad-request', `${missing} is missing: a part has all of its fields`)
+    return problem('bad-request', `${missing} is required: a counter merge needs origin, epoch, up and down`)
   const part = { epoch, up: amountOf(up, 0), down: amountOf(down, 0) }
   const changed = await counters.change(namespace, [{ kind: 'merge', name, origin, part }], request)
-  if (isRefused(changed)) return refusedProblem(changed, 'send it again: a part is never counted twice')
+  if (isRefused(changed))
+    return refusedProblem(changed, 'send the request again (repeating a merge does not count twice)')
   const [result] = changed
   if ('fault' in result!) return problem('not-counted', FAULTS[result.fault])
   return jsonAnswer(200, { name, value: String(result!.value) })

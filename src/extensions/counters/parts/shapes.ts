@@ -9,15 +9,15 @@ const PART_FIELDS: Readonly<Record<string, JsonSchema>> = {
   epoch: {
     type: 'integer',
     minimum: 0,
-    description: 'A larger one begins again with nothing: the counter was reset.',
+    description: 'Increases when the counter is reset. A part with a higher epoch replaces the earlier part.',
   },
-  up: { ...AMOUNT, description: 'The sum of what was added above 0.' },
-  down: { ...AMOUNT, description: 'The sum of what was added below 0, without its sign.' },
+  up: { ...AMOUNT, description: 'The sum of all positive increments.' },
+  down: { ...AMOUNT, description: 'The sum of all negative increments, as an absolute value.' },
 }
 const PART: JsonSchema = {
   ...object(PART_FIELDS, ['epoch', 'up', 'down']),
   title: 'CounterPart',
-  description: 'What one cluster has added to a counter.',
+  description: "One cluster's contribution to a counter.",
 }
 
 /** The parts of a counter. */
@@ -30,12 +30,12 @@ export const PARTS: JsonSchema = {
       imported: {
         type: 'object',
         additionalProperties: PART,
-        description: 'Those that were brought in, by the names of their origins.',
+        description: 'The contributions merged from other clusters, by origin name.',
       },
     },
     ['name', 'own', 'imported'],
   ),
-  description: 'The parts of the counter.',
+  description: "Each cluster's contribution to the counter.",
 }
 
 /** A part that is brought in. */
@@ -46,18 +46,18 @@ export const BROUGHT_PART: JsonSchema = {
       origin: {
         type: 'string',
         pattern: NAMESPACE.source,
-        description: 'The cluster that it is from, always by the same name.',
+        description: 'Your name for the source cluster. Use the same name in every merge.',
       },
       ...PART_FIELDS,
     },
     ['origin', 'epoch', 'up', 'down'],
   ),
-  description: 'The own part of the counter at another cluster.',
+  description: "The `own` part of the counter in another cluster, with that cluster's name.",
 }
 
 /** The counter after a part was brought in. */
 export const MERGED: JsonSchema = {
   title: 'Counter',
   ...object({ name: NAME, value: VALUE }, ['name', 'value']),
-  description: 'The counter as it is now.',
+  description: 'The counter after the merge.',
 }

@@ -12,11 +12,13 @@ export const NO_NUMBER = respError('ERR value is not an integer or out of range'
 
 const FAULTS: Readonly<Record<ChangeFault, RespLine | null>> = {
   overflow: respError('ERR increment or decrement would overflow'),
-  'no-room': respError('OOM there is no room for more counters'),
+  'no-room': respError(
+    'OOM the counter service has reached its memory or namespace limit; delete unused counters',
+  ),
   'not-there': null,
 }
 
-const REFUSALS = respRefusals('counters', 'there is too much to count', 'counted')
+const REFUSALS = respRefusals('counters', 'the counter service is overloaded', 'counted')
 
 /** The reply for the value of a counter, and for the sketch that was asked for. */
 type ReplyOf = (value: Int64, packed?: Buffer) => RespValue

@@ -69,9 +69,9 @@ describe('numbers', () => {
 it.each([':', 'web:', 'a b:c', 'k'.repeat(201), Buffer.of(0xff)])(
   'refuses a key that names no counter: %s',
   async (key) => {
-    await expect(redis.incr(key)).rejects.toThrow('ERR the key is namespace:name, or a name')
-    await expect(redis.mget('visits', key)).rejects.toThrow('ERR the key is')
-    await expect(redis.del('visits', key)).rejects.toThrow('ERR the key is')
+    await expect(redis.incr(key)).rejects.toThrow('ERR invalid counter key (expected namespace:name or name)')
+    await expect(redis.mget('visits', key)).rejects.toThrow('ERR invalid counter key')
+    await expect(redis.del('visits', key)).rejects.toThrow('ERR invalid counter key')
   },
 )
 

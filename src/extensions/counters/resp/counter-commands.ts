@@ -25,7 +25,7 @@ export function counterCommands(port: CounterPort): readonly RespCommand[] {
   ): RespCommand => ({
     name,
     usage,
-    summary: `${summary}, and answers its new value`,
+    summary: `${summary} and returns the new value`,
     needs: WRITING,
     handle(call) {
       const by = byOf(call)
@@ -33,35 +33,37 @@ export function counterCommands(port: CounterPort): readonly RespCommand[] {
     },
   })
   return [
-    addition('INCR', 'key', 'Adds 1 to a counter', () => 1),
-    addition('INCRBY', 'key increment', 'Adds to a counter', amountOf),
-    addition('DECR', 'key', 'Takes 1 from a counter', () => -1),
-    addition('DECRBY', 'key decrement', 'Takes from a counter', (call) => negativeOf(amountOf(call))),
+    addition('INCR', 'key', 'Increments a counter by 1', () => 1),
+    addition('INCRBY', 'key increment', 'Increments a counter by a number', amountOf),
+    addition('DECR', 'key', 'Decrements a counter by 1', () => -1),
+    addition('DECRBY', 'key decrement', 'Decrements a counter by a number', (call) =>
+      negativeOf(amountOf(call)),
+    ),
     {
       name: 'GET',
       usage: 'key',
-      summary: 'Answers the value of a counter',
+      summary: 'Returns the value of a counter',
       needs: READING,
       handle: (call) => counters.get(call),
     },
     {
       name: 'MGET',
       usage: 'key ...',
-      summary: 'Answers the values of counters',
+      summary: 'Returns the values of one or more counters',
       needs: READING,
       handle: (call) => counters.getAll(call),
     },
     {
       name: 'EXISTS',
       usage: 'key ...',
-      summary: 'Answers how many of these counters there are',
+      summary: 'Returns how many of the given counters exist',
       needs: READING,
       handle: (call) => counters.count(call, 'get'),
     },
     {
       name: 'DEL',
       usage: 'key ...',
-      summary: 'Deletes counters, and answers how many there were',
+      summary: 'Deletes counters and returns the number deleted',
       needs: rightsOnKeys('delete'),
       isForThisMachine: true,
       handle: (call) => counters.count(call, 'delete'),

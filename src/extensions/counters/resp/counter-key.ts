@@ -28,7 +28,8 @@ export class CounterKeys {
     const namespace = namespaceOf(key)
     const name = key.slice(key.indexOf(':') + 1)
     const fault = nameFault(namespace, name)
-    if (fault !== null) return respError(`ERR the key is namespace:name, or a name: ${fault}`)
+    if (fault !== null)
+      return respError(`ERR invalid counter key (expected namespace:name or name): ${fault}`)
     if (this.#known.size === REMEMBERED_MAX) this.#known = new Map()
     const counter = { namespace, name, machineKey: machineKeyOf(namespace, name) }
     this.#known.set(key, counter)

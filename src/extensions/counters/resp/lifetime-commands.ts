@@ -16,7 +16,8 @@ export function lifetimeCommands(counters: AskedCounters): readonly RespCommand[
     {
       name: 'EXPIRE',
       usage: 'key seconds',
-      summary: 'Has a counter deleted in so many seconds, and answers 1, or 0 if there is none',
+      summary:
+        'Sets the expiration time of a counter in seconds; returns 1, or 0 if the counter does not exist',
       needs: DELETING,
       isForThisMachine: true,
       handle(call) {
@@ -31,7 +32,7 @@ export function lifetimeCommands(counters: AskedCounters): readonly RespCommand[
     {
       name: 'PERSIST',
       usage: 'key',
-      summary: 'Has a counter stay, and answers 1 if it was to be deleted at a time, else 0',
+      summary: 'Removes the expiration time of a counter; returns 1 if it had one, otherwise 0',
       needs: DELETING,
       isForThisMachine: true,
       handle(call) {
@@ -43,7 +44,7 @@ export function lifetimeCommands(counters: AskedCounters): readonly RespCommand[
     {
       name: 'TTL',
       usage: 'key',
-      summary: `Answers the seconds until a counter is deleted; ${ENDLESS}: it stays, ${NOT_THERE}: there is none`,
+      summary: `Returns the seconds until a counter expires, ${ENDLESS} if it has no expiration, or ${NOT_THERE} if it does not exist`,
       needs: rightsOnKeys('read'),
       async handle(call) {
         const replies = await counters.askAll(

@@ -25,8 +25,12 @@ it('counts different elements, and answers as Redis does', async () => {
   expect(await redis.pfcount('seen:mon', 'tue', 'nobody')).toBe(4)
   const uniques = await (await fetch(`${broker.httpUrl}/v1/counters/seen/mon/uniques`)).json()
   expect(uniques).toEqual({ name: 'mon', uniques: 2 })
-  await expect(redis.pfadd('web:', 'ann')).rejects.toThrow('ERR the key is namespace:name, or a name')
-  await expect(redis.pfmerge('all', 'web:')).rejects.toThrow('ERR the key is namespace:name, or a name')
+  await expect(redis.pfadd('web:', 'ann')).rejects.toThrow(
+    'ERR invalid counter key (expected namespace:name or name)',
+  )
+  await expect(redis.pfmerge('all', 'web:')).rejects.toThrow(
+    'ERR invalid counter key (expected namespace:name or name)',
+  )
 })
 
 it('adds to a counter the elements of others, also of very many', async () => {

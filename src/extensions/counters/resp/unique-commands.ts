@@ -15,8 +15,7 @@ export function uniqueCommands(counters: AskedCounters, unions: Unions): readonl
     {
       name: 'PFADD',
       usage: 'key element ...',
-      summary:
-        'Adds elements to a counter, and answers 1 if its number of different ones has changed, else 0',
+      summary: "Adds elements to a counter's distinct count; returns 1 if the estimate changed, otherwise 0",
       needs: WRITING,
       handle(call) {
         const counter = counters.counterOf(call, 0)
@@ -26,7 +25,7 @@ export function uniqueCommands(counters: AskedCounters, unions: Unions): readonl
     {
       name: 'PFCOUNT',
       usage: 'key ...',
-      summary: 'Answers how many different elements were added to these counters, about',
+      summary: 'Returns the approximate number of distinct elements in the union of the given counters',
       needs: rightsOnKeys('read'),
       async handle(call) {
         const union = await unionOf(counters, unions, call)
@@ -36,7 +35,7 @@ export function uniqueCommands(counters: AskedCounters, unions: Unions): readonl
     {
       name: 'PFMERGE',
       usage: 'key key ...',
-      summary: 'Adds to the first counter the different elements of the others',
+      summary: 'Merges the distinct elements of the other counters into the first counter',
       needs: (call) => [...WRITING(call), ...rightsOnKeys('read', 1)(call)],
       async handle(call) {
         const target = counters.counterOf(call, 0)

@@ -71,12 +71,12 @@ describe('settings of a namespace of counters over HTTP', () => {
   })
 
   it.each([
-    [{ ttl: 'soon' }, 'ttl must be a length'],
-    [{ ttl: '1500ms' }, 'ttl must be a length'],
-    [{ zone: 'Mars/Olympus', windows: true }, 'zone must be the name of a time zone'],
-    [{ zone: 'Europe/Berlin' }, 'zone goes with windows'],
-    [{ window: true }, 'there is no field "window"'],
-    [[], 'it must be a JSON object'],
+    [{ ttl: 'soon' }, 'ttl must be a duration'],
+    [{ ttl: '1500ms' }, 'ttl must be a duration'],
+    [{ zone: 'Mars/Olympus', windows: true }, 'zone must be an IANA time zone name'],
+    [{ zone: 'Europe/Berlin' }, 'the setting "zone" requires "windows"'],
+    [{ window: true }, 'unknown field "window"'],
+    [[], 'expected a JSON object'],
   ])('are refused with what to do: %j', async (body, detail) => {
     const answer = await ask('PUT', 'counter-namespaces/web', body)
     expect(answer).toMatchObject({ status: 400, body: { detail: expect.stringContaining(detail) } })

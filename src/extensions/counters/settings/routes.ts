@@ -5,6 +5,7 @@ import type { RoutePort } from '../../../machine/system/system.ts'
 import type { CounterCommand, CounterQuery, CounterReply } from '../counter-command.ts'
 import { MACHINE_KEYS, nameFault } from '../counter-name.ts'
 import { problem, refusedProblem } from '../problem.ts'
+import { DOCS } from '../route-docs.ts'
 import { NAMESPACE_PARAMETER } from '../shapes.ts'
 import { readSettings, type Settings } from './settings.ts'
 import type { SettingsCommand, SettingsReply } from './settings-command.ts'
@@ -34,7 +35,7 @@ export function settingsRoutes(port: Port): readonly HttpRoute[] {
       audience: 'anyone',
       needs: { operation: 'describe', type: 'counter', by: 'namespace' },
       operation: 'getCounterSettings',
-      summary: 'Show the settings of a namespace of counters',
+      ...DOCS.getCounterSettings,
       answers: { 200: SETTINGS },
       handle: (request) => show(port, request),
     },
@@ -42,7 +43,7 @@ export function settingsRoutes(port: Port): readonly HttpRoute[] {
       method: 'PUT',
       ...route,
       operation: 'putCounterSettings',
-      summary: 'Set how the counters of a namespace are kept',
+      ...DOCS.putCounterSettings,
       body: SETTINGS,
       answers: { 200: SETTINGS, 201: SETTINGS },
       handle(request) {
@@ -57,7 +58,7 @@ export function settingsRoutes(port: Port): readonly HttpRoute[] {
       method: 'DELETE',
       ...route,
       operation: 'deleteCounterSettings',
-      summary: 'Take the settings of a namespace back, and leave its counters',
+      ...DOCS.deleteCounterSettings,
       answers: { 200: SETTINGS },
       handle: (request) =>
         change(port, request, null, ({ before }) =>
@@ -68,7 +69,7 @@ export function settingsRoutes(port: Port): readonly HttpRoute[] {
 }
 
 function notFound({ parameters }: HttpRequest): HttpAnswer {
-  return problem('not-found', `the namespace ${parameters['namespace']} has no settings`)
+  return problem('not-found', `counter namespace ${parameters['namespace']} has no settings`)
 }
 
 async function show(port: Port, request: HttpRequest): Promise<HttpAnswer> {
@@ -99,7 +100,10 @@ async function change(
   const decided = settingsOf(reply)
   if ('changed' in decided) return changedProblem(decided.changed)
   if ('tooMany' in decided)
-    return problem('too-many-namespaces', `${decided.tooMany} namespaces have settings already: delete some`)
+    return problem(
+      'too-many-namespaces',
+      `the maximum of ${decided.tooMany} counter namespaces with settings has been reached; delete unused settings`,
+    )
   const { revision } = decided
   // It is decided, whoever has the lock by now.
   const { fence: _, ...unfenced } = request
@@ -110,7 +114,10 @@ async function change(
   )
   const isKept = adopted.every((one) => !isRefused(one) && (settingsOf(one) as Kept).revision === revision)
   if (isKept) return answer(decided)
-  return problem('not-ready', 'some counters of the namespace do not follow it yet: send it again')
+  return problem(
+    'not-ready',
+    'the namespace settings have not reached every counter partition yet; send the request again',
+  )
 }
 
 function settingsOf(reply: CounterReply): SettingsReply {

@@ -16,7 +16,7 @@ const SECOND_MS = 1_000
 
 const LENGTH_FIELD = {
   isRight: (value: unknown) => secondsOf(value) !== null,
-  form: 'be a length such as 10s, 5m, 1h or 30d, up to 366d',
+  form: 'be a duration such as 10s, 5m, 1h or 30d, up to 366d',
 }
 const FIELDS: Fields<keyof Settings> = {
   windows: { isRight: (value) => typeof value === 'boolean', form: 'be true or false' },
@@ -31,7 +31,7 @@ export function readSettings(body: unknown): Settings | string {
   if (problem !== null) return problem
   const settings = body as Settings
   if (settings.zone !== undefined && settings.windows !== true)
-    return 'zone goes with windows: it says when their days begin'
+    return 'the setting "zone" requires "windows" to be enabled, because it sets the day boundaries of time windows'
   return settings
 }
 

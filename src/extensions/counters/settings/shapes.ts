@@ -7,23 +7,24 @@ export const SETTINGS: JsonSchema = {
   properties: {
     windows: {
       type: 'boolean',
-      description: 'True: of each counter it is kept what was added when, from its first addition on.',
+      description:
+        'If true, time windows are tracked for every counter in the namespace, starting with its first increment.',
     },
     zone: {
       type: 'string',
-      description: 'The time zone in which the days of windows begin, by its IANA name; UTC if not said.',
+      description: 'The IANA time zone for day boundaries in time windows. Default: UTC.',
     },
     ttl: {
       type: 'string',
       pattern: LENGTH.source,
-      description: 'A length such as `30d`: a counter that was not changed for so long is deleted.',
+      description: 'Counters that have not changed for this duration, such as `30d`, are deleted.',
     },
     history_retention: {
       type: 'string',
       pattern: LENGTH.source,
-      description: 'A length such as `30d`: what requests add is kept for so long at least, for recounts.',
+      description: 'The minimum time to keep the increment history that a recount needs, such as `30d`.',
     },
   },
   title: 'CounterSettings',
-  description: 'The settings of a namespace of counters.',
+  description: 'The settings of a counter namespace.',
 }

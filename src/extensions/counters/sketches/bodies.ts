@@ -9,7 +9,7 @@ type Addition = Pick<Note, 'sketch' | 'key' | 'by'>
 
 /** The elements that a body says, or what is wrong with it, for whoever wrote it. */
 export function readElements(body: unknown): readonly Addition[] | string {
-  return readList(body, 'texts', (one) =>
+  return readList(body, 'strings', (one) =>
     typeof one === 'string' ? { sketch: 'uniques', key: markOf(Buffer.from(one)), by: 1 } : null,
   )
 }
@@ -18,7 +18,7 @@ export function readElements(body: unknown): readonly Addition[] | string {
 export function readItems(body: unknown): readonly Addition[] | string {
   return readList(
     body,
-    'items, each a text of up to 200 characters or such as {"item":"soup","by":3}',
+    'items, each a string of up to 200 characters or an object such as {"item":"soup","by":3}',
     (one) => {
       const {
         item,
@@ -49,5 +49,7 @@ function readList(
 ): readonly Addition[] | string {
   const additions = Array.isArray(body) && body.length <= ADDITIONS_MAX ? body.map(additionOf) : []
   const isRight = additions.length > 0 && !additions.includes(null)
-  return isRight ? (additions as Addition[]) : `the body must be a list of 1 to ${ADDITIONS_MAX} ${kind}`
+  return isRight
+    ? (additions as Addition[])
+    : `the request body must be an array of 1 to ${ADDITIONS_MAX} ${kind}`
 }

@@ -77,20 +77,30 @@ describe('different elements over HTTP', () => {
   })
 
   it.each([
-    ['GET', 'a/uniques?window=5', undefined, 'window must be a length such as 10s'],
-    ['POST', 'a/top', ['a', { item: 'b', by: 0 }], 'a list of 1 to 1000 items, each'],
-    ['POST', 'a/top', [{ item: 'b', times: 2 }], 'a list of 1 to 1000 items, each'],
-    ['POST', 'a/top', [null], 'a list of 1 to 1000 items, each'],
-    ['POST', 'a/quantiles', ['7'], 'a list of 1 to 1000 numbers'],
-    ['POST', 'a/quantiles', [1e16], 'a list of 1 to 1000 numbers'],
-    ['GET', 'a/quantiles?q=0.5,2', undefined, 'q must have 1 to 20 numbers from 0 to 1'],
-    ['POST', 'a/uniques', { name: 'ann' }, 'a list of 1 to 1000 texts'],
-    ['POST', 'a/uniques', [], 'a list of 1 to 1000 texts'],
-    ['POST', 'a/uniques', [7], 'a list of 1 to 1000 texts'],
-    ['POST', `${'a'.repeat(201)}/uniques`, ['ann'], 'the name of a counter must have'],
-    ['GET', 'a/uniques?names=%25', undefined, 'names must be up to 100 names with commas'],
-    ['GET', `a/uniques?names=b${',b'.repeat(100)}`, undefined, 'names must be up to 100 names'],
-    ['GET', 'a/uniques?names=a,', undefined, 'the name of a counter must have'],
+    ['GET', 'a/uniques?window=5', undefined, 'window must be a duration such as 10s'],
+    ['POST', 'a/top', ['a', { item: 'b', by: 0 }], 'an array of 1 to 1000 items, each'],
+    ['POST', 'a/top', [{ item: 'b', times: 2 }], 'an array of 1 to 1000 items, each'],
+    ['POST', 'a/top', [null], 'an array of 1 to 1000 items, each'],
+    ['POST', 'a/quantiles', ['7'], 'an array of 1 to 1000 numbers'],
+    ['POST', 'a/quantiles', [1e16], 'an array of 1 to 1000 numbers'],
+    [
+      'GET',
+      'a/quantiles?q=0.5,2',
+      undefined,
+      'q must be a comma-separated list of 1 to 20 quantiles from 0 to 1',
+    ],
+    ['POST', 'a/uniques', { name: 'ann' }, 'an array of 1 to 1000 strings'],
+    ['POST', 'a/uniques', [], 'an array of 1 to 1000 strings'],
+    ['POST', 'a/uniques', [7], 'an array of 1 to 1000 strings'],
+    ['POST', `${'a'.repeat(201)}/uniques`, ['ann'], 'a counter name must have'],
+    ['GET', 'a/uniques?names=%25', undefined, 'names must be a comma-separated list of up to 100'],
+    [
+      'GET',
+      `a/uniques?names=b${',b'.repeat(100)}`,
+      undefined,
+      'names must be a comma-separated list of up to 100',
+    ],
+    ['GET', 'a/uniques?names=a,', undefined, 'a counter name must have'],
   ])('that are none are refused with what to do: %s %s %j', async (method, path, body, detail) => {
     const answer = await ask(method, `seen/${path}`, body)
     expect(answer).toMatchObject({ status: 400, body: { detail: expect.stringContaining(detail) } })

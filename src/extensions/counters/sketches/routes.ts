@@ -8,6 +8,7 @@ import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from '.
 import { nameFault } from '../counter-name.ts'
 import { Counters } from '../counters.ts'
 import { notFound, pathFault, problem, refusedProblem } from '../problem.ts'
+import { DOCS } from '../route-docs.ts'
 import { advice, behindProblem, FAULTS, OF_EVERY, valueIn, WRITING, windowOf } from '../routes.ts'
 import { COUNTER_PARAMETERS } from '../shapes.ts'
 import { readElements, readItems, readValues } from './bodies.ts'
@@ -56,7 +57,7 @@ export function sketchRoutes(port: Port): readonly HttpRoute[] {
       method: 'POST',
       ...adding('uniques'),
       operation: 'addElements',
-      summary: 'Add elements to a counter, of which it counts the different ones',
+      ...DOCS.addElements,
       body: ELEMENTS,
       answers: { 200: ELEMENTS_ADDED },
       handle: (request) =>
@@ -68,7 +69,7 @@ export function sketchRoutes(port: Port): readonly HttpRoute[] {
       method: 'GET',
       ...of('uniques'),
       operation: 'countUniques',
-      summary: 'Estimate how many different elements were added to a counter',
+      ...DOCS.countUniques,
       query: UNIQUES_QUERY,
       answers: { 200: UNIQUES },
       handle: (request) => showUniques(counters, unions, request),
@@ -77,7 +78,7 @@ export function sketchRoutes(port: Port): readonly HttpRoute[] {
       method: 'POST',
       ...adding('top'),
       operation: 'addItems',
-      summary: 'Add items to a counter, which knows those that are added most',
+      ...DOCS.addItems,
       body: ITEMS,
       answers: { 200: ADDED },
       handle: (request) => note(counters, request, readItems(request.body)),
@@ -86,7 +87,7 @@ export function sketchRoutes(port: Port): readonly HttpRoute[] {
       method: 'GET',
       ...of('top'),
       operation: 'getTopItems',
-      summary: 'Show the items that were added to a counter most',
+      ...DOCS.getTopItems,
       query: TOP_QUERY,
       answers: { 200: TOP },
       handle: (request) => showTop(counters, request),
@@ -95,7 +96,7 @@ export function sketchRoutes(port: Port): readonly HttpRoute[] {
       method: 'POST',
       ...adding('quantiles'),
       operation: 'addValues',
-      summary: 'Add values to a counter, which knows how they are spread',
+      ...DOCS.addValues,
       body: VALUES,
       answers: { 200: ADDED },
       handle: (request) => note(counters, request, readValues(request.body)),
@@ -104,7 +105,7 @@ export function sketchRoutes(port: Port): readonly HttpRoute[] {
       method: 'GET',
       ...of('quantiles'),
       operation: 'getQuantiles',
-      summary: 'Show how the values are spread that were added to a counter',
+      ...DOCS.getQuantiles,
       query: QUANTILES_QUERY,
       answers: { 200: QUANTILES },
       handle: (request) => showQuantiles(counters, request),
@@ -146,7 +147,7 @@ async function showQuantiles(counters: Counters, request: HttpRequest): Promise<
   if (shares === null)
     return problem(
       'bad-request',
-      `q must have 1 to ${SHARES_MAX} numbers from 0 to 1 with commas between them`,
+      `q must be a comma-separated list of 1 to ${SHARES_MAX} quantiles from 0 to 1`,
     )
   const found = await read(counters, request, name, 'quantiles')
   if ('status' in found) return found
@@ -172,7 +173,10 @@ async function showUniques(counters: Counters, unions: Unions, request: HttpRequ
   const { namespace, name } = request.parameters as { namespace: string; name: string }
   const others = namesOf(request.query['names'])
   if (others === null)
-    return problem('bad-request', `names must be up to ${NAMES_MAX} names with commas between them`)
+    return problem(
+      'bad-request',
+      `names must be a comma-separated list of up to ${NAMES_MAX} URL-encoded counter names`,
+    )
   const lengthS = windowOf(request.query['window'])
   if (lengthS !== null && typeof lengthS === 'object') return lengthS
   const names = [name, ...others]

@@ -10,7 +10,7 @@ export const ELEMENTS: JsonSchema = {
   minItems: 1,
   maxItems: ADDITIONS_MAX,
   items: { type: 'string' },
-  description: 'The elements to be added, up to 1,000 texts.',
+  description: 'Up to 1,000 elements to add.',
 }
 
 /** The answer to that. */
@@ -20,13 +20,14 @@ export const ELEMENTS_ADDED: JsonSchema = {
       name: NAME,
       changed: {
         type: 'boolean',
-        description: 'False: as far as the counter knows, it has had all of them.',
+        description:
+          'False if the elements did not change the sketch, which usually means that all were added before.',
       },
     },
     ['name', 'changed'],
   ),
-  title: 'ElementsAdded',
-  description: 'What came of it.',
+  title: 'UniquesUpdateResult',
+  description: 'The elements were added.',
 }
 
 /** The query of an estimate. */
@@ -34,12 +35,12 @@ export const UNIQUES_QUERY: Readonly<Record<string, JsonSchema>> = {
   ...MODE,
   window: {
     ...SHOW_QUERY['window']!,
-    description: 'A length such as `5m`: the answer has how many different ones were added in it, too.',
+    description: 'Also return the distinct count for this recent time window, such as `5m`.',
   },
   names: {
     type: 'string',
     description:
-      'Up to 100 other counters of the namespace, with commas between them: elements of any are counted, each once. A comma in a name is written as %2C, and that escaped as all of the query.',
+      'Up to 100 other counters in the namespace, comma-separated. The result is the distinct count of the union. Write a comma inside a name as `%2C` before you URL-encode the query.',
   },
 }
 
@@ -51,7 +52,8 @@ export const UNIQUES: JsonSchema = {
       uniques: {
         type: 'integer',
         minimum: 0,
-        description: 'The number of different elements, within some 0.8 %, and nearly exact up to 3,000.',
+        description:
+          'The estimated number of distinct elements: nearly exact up to 3,000, with a standard error of about 0.8% above that.',
       },
       window: {
         title: 'UniquesWindow',
@@ -60,34 +62,38 @@ export const UNIQUES: JsonSchema = {
             uniques: {
               type: 'integer',
               minimum: 0,
-              description: 'The number of those that were added since then, within some 1.6 %.',
+              description:
+                'The estimated number of distinct elements added since `since_ms`, with a standard error of about 1.6%.',
             },
-            since_ms: { type: 'integer', description: 'ms since 1970.' },
+            since_ms: {
+              type: 'integer',
+              description: 'The start of the window, in milliseconds since the Unix epoch.',
+            },
           },
           ['uniques', 'since_ms'],
         ),
-        description: 'The different elements of the window that was asked for.',
+        description: 'The distinct count for the requested time window.',
       },
       ...STANDING,
     },
     ['name', 'uniques'],
   ),
   title: 'Uniques',
-  description: 'The number of different elements.',
+  description: 'The estimated number of distinct elements.',
 }
 
 /** The answer to additions of which nothing more is to be told. */
 export const ADDED: JsonSchema = {
   ...object({ name: NAME }, ['name']),
-  title: 'AddedTo',
-  description: 'They were added.',
+  title: 'SketchUpdateResult',
+  description: 'The data was added to the counter.',
 }
 
 const ITEM: JsonSchema = {
   type: 'string',
   minLength: 1,
   maxLength: 200,
-  description: 'A text without control characters.',
+  description: 'The item: a string without control characters.',
 }
 
 /** The body by which items are added. */
@@ -96,28 +102,34 @@ export const ITEMS: JsonSchema = {
   minItems: 1,
   maxItems: ADDITIONS_MAX,
   items: {
-    title: 'NewItem',
-    description: 'A text, or an object that says how often it is added.',
+    title: 'TopItemInput',
+    description: 'An item to count once, or an object with an item and its number of occurrences.',
     anyOf: [
       ITEM,
       {
-        title: 'RepeatedItem',
+        title: 'WeightedItem',
         ...exactObject(
           {
             item: ITEM,
-            by: { type: 'integer', minimum: 1, description: 'How often it is added; 1 if not said.' },
+            by: { type: 'integer', minimum: 1, description: 'The number of occurrences to add. Default: 1.' },
           },
           ['item'],
         ),
       },
     ],
   },
-  description: 'The items to be added, up to 1,000.',
+  description: 'Up to 1,000 items to add.',
 }
 
 export const TOP_QUERY: Readonly<Record<string, JsonSchema>> = {
   ...MODE,
-  k: { type: 'integer', minimum: 1, maximum: 1_000, default: 10, description: 'The most items.' },
+  k: {
+    type: 'integer',
+    minimum: 1,
+    maximum: 1_000,
+    default: 10,
+    description: 'The maximum number of items to return.',
+  },
 }
 
 /** The items that were added most. */
@@ -132,20 +144,24 @@ export const TOP: JsonSchema = {
           ...object(
             {
               item: ITEM,
-              count: { type: 'integer', description: 'How often it was added, at most.' },
-              error: { type: 'integer', minimum: 0, description: 'It may have been so many less.' },
+              count: { type: 'integer', description: 'The number of occurrences, as an upper bound.' },
+              error: {
+                type: 'integer',
+                minimum: 0,
+                description: 'The maximum amount by which `count` overestimates the true count.',
+              },
             },
             ['item', 'count', 'error'],
           ),
         },
-        description: 'The first was added most.',
+        description: 'The items, most frequent first.',
       },
       ...STANDING,
     },
     ['name', 'top'],
   ),
-  title: 'Top',
-  description: 'The items that were added most.',
+  title: 'TopItems',
+  description: 'The most frequent items.',
 }
 
 /** The body by which values are added. */
@@ -154,7 +170,7 @@ export const VALUES: JsonSchema = {
   minItems: 1,
   maxItems: ADDITIONS_MAX,
   items: { type: 'number', minimum: -1e15, maximum: 1e15 },
-  description: 'The values to be added, up to 1,000.',
+  description: 'Up to 1,000 values to add.',
 }
 
 export const QUANTILES_QUERY: Readonly<Record<string, JsonSchema>> = {
@@ -162,7 +178,7 @@ export const QUANTILES_QUERY: Readonly<Record<string, JsonSchema>> = {
   q: {
     type: 'string',
     default: '0.5,0.9,0.99',
-    description: 'Shares from 0 to 1, with commas between them: 0.5 asks for the median.',
+    description: 'Comma-separated quantiles from 0 to 1. For example, 0.5 is the median.',
   },
 }
 
@@ -171,29 +187,28 @@ export const QUANTILES: JsonSchema = {
   ...object(
     {
       name: NAME,
-      count: { type: 'integer', minimum: 0, description: 'The number of values.' },
+      count: { type: 'integer', minimum: 0, description: 'The number of values added.' },
       quantiles: {
         type: 'array',
         items: {
           title: 'Quantile',
           ...object(
             {
-              q: { type: 'number', description: 'The share.' },
+              q: { type: 'number', description: 'The quantile, from 0 to 1.' },
               value: {
                 type: ['number', 'null'],
-                description:
-                  'The value that such a share of all does not exceed, within 1 %; null: there are none.',
+                description: 'The value at this quantile, accurate to 1%, or null if no values were added.',
               },
             },
             ['q', 'value'],
           ),
         },
-        description: 'In the order in which they were asked for.',
+        description: 'The quantiles, in request order.',
       },
       ...STANDING,
     },
     ['name', 'count', 'quantiles'],
   ),
   title: 'Quantiles',
-  description: 'How the values are spread.',
+  description: 'The requested quantiles.',
 }

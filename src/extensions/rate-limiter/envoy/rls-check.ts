@@ -26,7 +26,7 @@ export class RlsCheck {
   ): Promise<readonly RlsStatus[] | string> {
     if (!isName(domain)) return `domain must ${NAME_FORM}`
     if (descriptors.length === 0 || descriptors.length > DESCRIPTORS_MAX)
-      return `there must be 1 to ${DESCRIPTORS_MAX} descriptors`
+      return `the rate limit request must contain 1 to ${DESCRIPTORS_MAX} descriptors`
     const checks = descriptors.map((descriptor) => checkOf(descriptor, hitsAddend === 0 ? 1 : hitsAddend))
     if (checks.some(({ cost }) => cost > AMOUNT_MAX)) return `hits_addend must be at most ${AMOUNT_MAX}`
     const reply = await this.#limits.check(domain, checks, request)

@@ -14,7 +14,7 @@ export function rlsMethod(limits: LocalLimits): GrpcMethod {
     },
     async handle(message) {
       const request = readRlsRequest(message)
-      if (request === null) return 'it is no RateLimitRequest'
+      if (request === null) return 'the gRPC message is not a valid Envoy RateLimitRequest'
       const statuses = await check.ask(request, null)
       return typeof statuses === 'string' ? statuses : rlsResponse(statuses)
     },

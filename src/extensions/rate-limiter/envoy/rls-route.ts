@@ -1,6 +1,7 @@
 import { problemOf } from '../../../base/http-problem.ts'
 import { DESCRIBED_AS, type HttpRoute, type JsonSchema, jsonAnswer } from '../../../base/http-route.ts'
 import type { LocalLimits } from '../local/local-limits.ts'
+import { DOCS } from '../route-docs.ts'
 import { RlsCheck } from './rls-check.ts'
 import { overallCode, type RlsDescriptor, type RlsEntry, type RlsStatus } from './rls-messages.ts'
 
@@ -10,9 +11,14 @@ function hits(description: string): JsonSchema {
   return { ...number, type: ['integer', 'string'], pattern: '^\\d{1,10}$', [DESCRIBED_AS]: number }
 }
 
-const HITS = hits('The hits that are added; 1 if not said, or 0.')
-const OWN_HITS = hits('The hits of this descriptor, which count whatever is left; 0 only looks.')
-const IS_NEGATIVE: JsonSchema = { type: 'boolean', description: 'Whether the hits are given back.' }
+const HITS = hits('The cost charged for each descriptor. If 0 or omitted, the cost is 1.')
+const OWN_HITS = hits(
+  'The cost for this descriptor only. It is charged even if it exceeds the remaining quota. 0 reads the quota without using it.',
+)
+const IS_NEGATIVE: JsonSchema = {
+  type: 'boolean',
+  description: 'If true, the hits are refunded instead of charged.',
+}
 const TEXT: JsonSchema = { type: 'string' }
 
 /** Envoy's RateLimitRequest by its names in JSON. */
@@ -55,10 +61,11 @@ const REQUEST: JsonSchema = {
   ...message(
     'RateLimitRequest',
     {
-      domain: { type: 'string', description: 'The domain of the limits.' },
+      domain: { type: 'string', description: 'The domain (namespace) of the limits.' },
       descriptors: {
         type: 'array',
-        description: 'Each is checked by itself against all limits whose `match` it has.',
+        description:
+          'The descriptors to check. Each is checked independently against every limit whose `match` it satisfies.',
         items: DESCRIPTOR,
       },
       hitsAddend: HITS,
@@ -73,13 +80,13 @@ const CODE: JsonSchema = { type: 'string', enum: ['OK', 'OVER_LIMIT'] }
 const RESPONSE: JsonSchema = {
   title: 'RateLimitResponse',
   type: 'object',
-  description: "Envoy's RateLimitResponse.",
+  description: "Envoy's RateLimitResponse message as JSON.",
   required: ['overallCode', 'statuses'],
   properties: {
     overallCode: CODE,
     statuses: {
       type: 'array',
-      description: 'One for each descriptor.',
+      description: 'One status per descriptor, in request order.',
       items: {
         title: 'DescriptorStatus',
         type: 'object',
@@ -98,7 +105,10 @@ const RESPONSE: JsonSchema = {
             },
           },
           limitRemaining: { type: 'integer' },
-          durationUntilReset: { ...TEXT, description: 'A number of seconds, such as `0.1s`.' },
+          durationUntilReset: {
+            ...TEXT,
+            description: 'The time until more quota is available, in seconds, such as `0.1s`.',
+          },
         },
       },
     },
@@ -116,7 +126,7 @@ export function rlsRoute(limits: LocalLimits): HttpRoute {
     needsToo: ({ body }) => [{ operation: 'write', type: 'limit', name: (body as RequestBody).domain ?? '' }],
     group: 'Limits',
     operation: 'shouldRateLimit',
-    summary: "Ask as Envoy's rate limit service is asked",
+    ...DOCS.shouldRateLimit,
     body: REQUEST,
     answers: { 200: RESPONSE, 429: RESPONSE },
     async handle(request) {
@@ -128,7 +138,7 @@ export function rlsRoute(limits: LocalLimits): HttpRoute {
       }
       const statuses = await check.ask(asked, request)
       if (typeof statuses === 'string')
-        return problemOf({ name: 'bad-request', status: 400, title: 'The request is malformed' }, statuses)
+        return problemOf({ name: 'bad-request', status: 400, title: 'Invalid request' }, statuses)
       const code = overallCode(statuses)
       return jsonAnswer(code === 'OK' ? 200 : 429, { overallCode: code, statuses: statuses.map(statusBody) })
     },

@@ -92,10 +92,22 @@ describe("Envoy's rate limit service over gRPC", () => {
   })
 
   it.each([
-    [Buffer.from('no protobuf'), status.INVALID_ARGUMENT, 'it is no RateLimitRequest'],
+    [
+      Buffer.from('no protobuf'),
+      status.INVALID_ARGUMENT,
+      'the gRPC message is not a valid Envoy RateLimitRequest',
+    ],
     [requestOf('', [{ a: 'b' }]), status.INVALID_ARGUMENT, 'domain must have'],
-    [requestOf('edge', []), status.INVALID_ARGUMENT, 'there must be 1 to 100 descriptors'],
-    [requestOf('edge', Array(101).fill({ a: 'b' })), status.INVALID_ARGUMENT, 'there must be 1 to 100'],
+    [
+      requestOf('edge', []),
+      status.INVALID_ARGUMENT,
+      'the rate limit request must contain 1 to 100 descriptors',
+    ],
+    [
+      requestOf('edge', Array(101).fill({ a: 'b' })),
+      status.INVALID_ARGUMENT,
+      'the rate limit request must contain 1 to 100',
+    ],
     [requestOf('edge', [{ a: 'b' }], 2 ** 32 - 1), status.INVALID_ARGUMENT, 'hits_addend must be at most'],
     [requestOf('edge', [{ a: 'b'.repeat(1_100_000) }]), status.RESOURCE_EXHAUSTED, ''],
   ])('refuses what is no request, and goes on: %#', async (message, code, details) => {
@@ -155,12 +167,12 @@ describe('its twin in JSON', () => {
 
   it.each([
     [{}, 'domain must have'],
-    [{ domain: 'edge' }, 'there must be 1 to 100 descriptors'],
-    [{ domain: 'edge', descriptors: [{ entries: [{ key: 1 }] }] }, 'must be string'],
+    [{ domain: 'edge' }, 'the rate limit request must contain 1 to 100 descriptors'],
+    [{ domain: 'edge', descriptors: [{ entries: [{ key: 1 }] }] }, 'must be of type string'],
     [{ domain: 'edge', descriptors: [{}], hitsAddend: -1 }, 'must be >= 0'],
     [{ domain: 'edge', descriptors: [{}], hitsAddend: 'many' }, 'must match pattern'],
     [{ domain: 'edge', descriptor: [] }, "unknown field 'descriptor'"],
-    [[], 'must be object'],
+    [[], 'must be of type object'],
   ])('refuses what is no request: %j', async (body, detail) => {
     const answer = await send('POST', '/json', body)
     expect(answer.status).toBe(400)

@@ -174,7 +174,7 @@ export class LeasedLimit implements DecidingLimit {
     known.askedCount = askedCount > 1 ? 1 : 0
     known.askedCost = 0
     known.toldMs = nowMs
-    if (wants === 0 && over.length === 0 && tally.usedCost + tally.refusedCost === 0) {
+    if (wants === 0 && over.length === 0 && tally.usedCost + tally.rejectedCost === 0) {
       if (askedCount === 0 && holds === 0 && !isRefused) {
         this.#keys.delete(key)
         this.#account.add(-KEY_BYTES - key.length)

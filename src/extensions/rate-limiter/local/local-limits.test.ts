@@ -121,7 +121,7 @@ describe('a broker that does not lead a domain', () => {
       { allowed: true, remaining: 0 },
       { allowed: false, refusedBy: ['strict'] },
       { allowed: false, refusedBy: ['eventual'] },
-      { error: 'there is no limit none' },
+      { error: 'limit none does not exist' },
     ])
   })
 
@@ -159,9 +159,9 @@ describe('a broker that does not lead a domain', () => {
       const { rig, checks, wait, countsOf } = brokerOf({ all: { limit, window: '1h', mode } })
       await checks(100, { name: 'all', key: 'ann' })
       await wait(2_000)
-      expect(await countsOf('all')).toMatchObject({ allowed: 60, near: 12, refused: 40, keys: 1 })
+      expect(await countsOf('all')).toMatchObject({ allowed: 60, near: 12, rejected: 40, keys: 1 })
       const top = await rig.ask({ kind: 'top', domain: 'default', name: 'all', by: 'used' })
-      expect(top).toMatchObject({ top: { keys: [{ key: 'ann', used: 60, refused: 40 }] } })
+      expect(top).toMatchObject({ top: { keys: [{ key: 'ann', used: 60, rejected: 40 }] } })
     }
   })
 
@@ -202,7 +202,7 @@ describe('where the leader cannot be asked', () => {
     ])
     Object.assign(state, { isCut: false, isDeaf: false })
     await wait(1_000)
-    expect(await countsOf('eventual')).toMatchObject({ allowed: 100, refused: 30 })
+    expect(await countsOf('eventual')).toMatchObject({ allowed: 100, rejected: 30 })
     expect(await check({ name: 'eventual', action: 'refund' })).toMatchObject([{ remaining: 1 }])
   })
 
@@ -219,7 +219,10 @@ describe('where the leader cannot be asked', () => {
       expect(last.length).toBeGreaterThan(0)
       expect(last.length).toBeLessThan(20)
       expect(await check({ name }, { name: 'eventual' })).toMatchObject([
-        { allowed: name === 'allowing', error: 'the limits have no leader at the moment' },
+        {
+          allowed: name === 'allowing',
+          error: 'the partition that stores rate limits has no leader right now',
+        },
         { allowed: true },
       ])
       state.isCut = false

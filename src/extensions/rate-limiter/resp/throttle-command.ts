@@ -18,7 +18,7 @@ import { TurnBatch } from './turn-batch.ts'
 const DOMAIN = 'resp'
 const PERIOD_S_MAX = 366 * 24 * 3600
 const NUMBERS_FAULT = respError(
-  `ERR max_burst, count, period and quantity must be whole numbers up to ${AMOUNT_MAX - 1}, count and period from 1 on, and period at most ${PERIOD_S_MAX} seconds`,
+  `ERR max_burst and quantity must be integers from 0 to ${AMOUNT_MAX - 1}, count from 1 to ${AMOUNT_MAX - 1}, and period from 1 to ${PERIOD_S_MAX} seconds`,
 )
 
 /** redis-cell's command: a check that says itself how much may pass. */
@@ -33,7 +33,8 @@ export function throttleCommand(port: SystemPort<LimiterCommand, LimiterReply>):
   return {
     name: 'CL.THROTTLE',
     usage: 'key max_burst count period [quantity]',
-    summary: 'Asks whether something may pass: count in each period of seconds, and max_burst more at once',
+    summary:
+      'Rate-limits a key to count requests per period seconds, with bursts of max_burst extra requests',
     needs: () => [{ operation: 'write', type: 'limit', name: DOMAIN }],
     handle(call) {
       const asked = throttleOf(call)

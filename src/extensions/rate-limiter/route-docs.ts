@@ -1,0 +1,84 @@
+const LOGIN = { name: 'login', limit: 3, window: '1m' }
+const COUNTS = { allowed: 1280, near: 41, rejected: 17, shadow: 0, keys: 312, evicted: 0 }
+const NAME = { name: 'login' }
+
+/** The OpenAPI text of the rate limiter's operations, by operation ID. */
+export const DOCS = {
+  listLimits: {
+    summary: 'List rate limits',
+    description: 'Returns every rate limit in a domain, with its statistics.',
+    example: { response: { limits: [{ ...LOGIN, counts: COUNTS }] } },
+  },
+  getLimit: {
+    summary: 'Get a rate limit',
+    description:
+      'Returns the definition and statistics of a rate limit. The `ETag` covers the definition only.',
+    example: { parameters: NAME, response: { ...LOGIN, counts: COUNTS } },
+  },
+  putLimit: {
+    summary: 'Create or replace a rate limit',
+    description:
+      'Stores a rate limit durably. Omitted fields return to their defaults. Changing the algorithm, `window` or `keys` can reset the recorded usage.',
+    responses: { 200: 'The limit was replaced.', 201: 'The limit was created.' },
+    example: { parameters: NAME, request: { limit: 3, window: '1m' }, response: LOGIN },
+  },
+  deleteLimit: {
+    summary: 'Delete a rate limit',
+    description: 'Deletes a rate limit and its recorded usage.',
+    responses: { 200: 'The limit was deleted. The body holds its definition and final statistics.' },
+    example: { parameters: NAME, response: { ...LOGIN, counts: COUNTS } },
+  },
+  getTopKeys: {
+    summary: 'List the busiest keys of a rate limit',
+    description:
+      'Returns the keys with the highest allowed or rejected cost in the last one to two minutes. With many keys, the totals are approximate.',
+    example: {
+      parameters: NAME,
+      response: {
+        ...NAME,
+        period_ms: 93_412,
+        keys: [
+          { key: 'bob', used: 5, rejected: 12 },
+          { key: 'ann', used: 1, rejected: 0 },
+        ],
+      },
+    },
+  },
+  watchLimits: {
+    summary: 'Stream rate limit statistics',
+    description: 'Sends the cumulative statistics of every limit in a domain once per second.',
+    example: { response: `id: 0\ndata: ${JSON.stringify({ limits: [{ ...NAME, counts: COUNTS }] })}\n\n` },
+  },
+  checkLimits: {
+    summary: 'Check a request against rate limits',
+    description:
+      'Consumes quota if the limits allow the request. A single rejected check returns 429; a batch returns 200 with one result per check. Set `action` to refund, penalize, reset or block a key, or to release a lease.',
+    example: {
+      request: { ...NAME, key: 'ann' },
+      response: { allowed: true, ...NAME, limit: 3, remaining: 2, reset_ms: 20_000, retry_after_ms: 0 },
+    },
+  },
+  shouldRateLimit: {
+    summary: "Check rate limits in Envoy's format",
+    description:
+      "Accepts the JSON form of Envoy's `ShouldRateLimit` call, like the `/json` endpoint of Envoy's ratelimit service. Requires the `write` permission on the limit domain.",
+    responses: {
+      200: 'Every descriptor is within its limits.',
+      429: 'At least one descriptor is over a limit.',
+    },
+    example: {
+      request: { domain: 'edge', descriptors: [{ entries: [{ key: 'remote_address', value: '10.0.0.1' }] }] },
+      response: {
+        overallCode: 'OK',
+        statuses: [
+          {
+            code: 'OK',
+            currentLimit: { requestsPerUnit: 10, unit: 'SECOND', name: 'per-address' },
+            limitRemaining: 9,
+            durationUntilReset: '0.1s',
+          },
+        ],
+      },
+    },
+  },
+} as const
