@@ -38,6 +38,9 @@ function bytesFilter(text: string, option: string): BytesFilter {
     const expression = new RegExp(pattern, flags)
     return (bytes) => bytes !== null && expression.test(bytes.toString('utf8'))
   } catch (error) {
-    throw new CliError(`${option}: ${error instanceof Error ? error.message : String(error)}`, EXIT_USAGE)
+    throw new CliError(
+      `invalid ${option} pattern: ${error instanceof Error ? error.message : String(error)}`,
+      EXIT_USAGE,
+    )
   }
 }

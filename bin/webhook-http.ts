@@ -1,9 +1,9 @@
-import type { Definition } from '../src/extensions/webhooks/definition.ts'
+import type { ApiDefinition } from '../src/extensions/webhooks/api-names.ts'
 import { CliError, EXIT_USAGE } from './exit-code.ts'
 import { parseStart } from './time.ts'
 
 /** A webhook as a broker shows it. */
-export interface ShownWebhook extends Definition {
+export interface ShownWebhook extends ApiDefinition {
   readonly id: string
   /** Only in the answer to whoever has had it made. */
   readonly secret?: string
@@ -33,7 +33,7 @@ export function timeText(text: string, option: string, nowMs: number): string {
   const start = parseStart(text, nowMs, option)
   if (start.kind === 'timestamp') return new Date(start.timestampMs).toISOString()
   throw new CliError(
-    `${option} takes a duration back from now (1h) or a time (2026-01-31T12:00:00Z), not '${text}'`,
+    `invalid ${option} value '${text}': use a duration ago (1h) or a timestamp (2026-01-31T12:00:00Z)`,
     EXIT_USAGE,
   )
 }

@@ -85,7 +85,7 @@ export function verificationOf(
   const schemes = SCHEMES.filter(({ header }) => delivery.headers[header] !== undefined)
   if (schemes.length === 0) {
     const names = SCHEMES.map(({ header }) => header).join(', ')
-    return { signedBy: null, problem: `it is not signed: it has no header of these: ${names}` }
+    return { signedBy: null, problem: `the request is not signed: it has none of the headers ${names}` }
   }
   const fitting = (body: Buffer): Scheme | undefined =>
     schemes.find((scheme) => secrets.some((secret) => scheme.fits({ ...delivery, body }, secret)))
@@ -99,7 +99,7 @@ export function verificationOf(
     missingProblem(delivery, schemes) ??
     secretsProblem(secrets, schemes) ??
     changedBodies(delivery.body).find(({ body }) => fitting(body) !== undefined)?.problem ??
-    'no signature fits: it was made with another secret, or body, id or time have changed since'
+    'the signature does not match: the secret is wrong, or the body, ID or timestamp changed after signing'
   return { signedBy: null, problem }
 }
 
@@ -107,16 +107,17 @@ function ageProblem(ageMs: number, toleranceMs: number): string | null {
   if (Math.abs(ageMs) <= toleranceMs) return null
   const [length, allowed] = [formatDuration(Math.abs(ageMs)), formatDuration(toleranceMs)]
   return ageMs > 0
-    ? `the signature fits, but it was made ${length} ago, and only ${allowed} are allowed`
-    : `the signature fits, but it is from a time that comes in ${length}: one of the clocks is wrong`
+    ? `the signature matches but has expired: it is ${length} old and the tolerance is ${allowed}`
+    : `the signature matches, but its timestamp is ${length} in the future: check the clocks of the broker and the receiver`
 }
 
 /** Tells which header is missing that Standard Webhooks signs too. */
 function missingProblem({ headers }: ReceivedDelivery, schemes: readonly Scheme[]): string | null {
   if (schemes.length > 1 || schemes[0] !== STANDARD) return null
-  if (headers['webhook-id'] === undefined) return 'it has no webhook-id, which is signed too'
+  if (headers['webhook-id'] === undefined)
+    return 'cannot verify the signature: the webhook-id header is missing'
   if (wholeOf(headers['webhook-timestamp']) === null)
-    return 'it has no webhook-timestamp in whole seconds, which is signed too'
+    return 'cannot verify the signature: the webhook-timestamp header is missing or is not a whole number of seconds'
   return null
 }
 
@@ -137,12 +138,13 @@ function changedBodies(body: Buffer): readonly { readonly body: Buffer; readonly
   const changed = [
     {
       body: Buffer.from(text.replace(/\r?\n$/, '')),
-      problem: 'the signature fits the body without the newline at its end, which was added since',
+      problem:
+        'the signature matches only without the trailing newline, which was added to the body after signing',
     },
   ]
   try {
     const problem =
-      'the signature fits the same JSON without blanks: check the bytes as they came, not JSON written anew'
+      'the signature matches only the same JSON without whitespace: verify the raw request body, not reformatted JSON'
     changed.push({ body: Buffer.from(JSON.stringify(JSON.parse(text))), problem })
   } catch {
     // It is no JSON.

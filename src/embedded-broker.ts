@@ -12,24 +12,27 @@ import type { TopicSpecification } from './client/topic-specification.ts'
 import type { FileSystem } from './storage/files/file-system.ts'
 import { MemoryFileSystem } from './storage/files/memory-file-system.ts'
 
-/** The options of a broker inside a program: where it keeps its data, and where it listens. All of it may be left out. */
+/** Options for `Broker.start`. All are optional. */
 export interface EmbeddedBrokerOptions {
-  /** 127.0.0.1 if not said. */
+  /** The address to listen on. Default: `127.0.0.1`. */
   readonly host?: string
-  /** 0, a free one, if not said. */
+  /** The port for Kafka clients. Default: 0, which picks a free port. */
   readonly port?: number
   /**
-   * `'memory'` (if not said): no file is touched, all is gone with the process. `'temporary'`: a directory of its own
-   * under the system's, removed by `close`. Any other text: a directory that stays.
+   * Where the broker stores its data.
+   *
+   * - `'memory'` (default): in memory, with no files.
+   * - `'temporary'`: in a new temporary directory that `close` deletes.
+   * - Any other value: in that directory, which is kept after `close`.
    */
   readonly dataDirectory?: string
-  /** The disk, with `'memory'`, so that a second broker can find what a first one left there. */
+  /** The file system to use with `'memory'`. Pass the same one to a later broker to keep the data. */
   readonly disk?: MemoryFileSystem
-  /** Any broker config by Kafka's name. */
+  /** Broker configs by name, such as `{ 'num.partitions': 3 }`. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>
-  /** Made before `start` returns: names, or more of what they are to be. */
+  /** Topics to create before `start` resolves, as names or specifications. */
   readonly topics?: readonly (string | TopicSpecification)[]
-  /** The logger; if none is given, nothing is said. */
+  /** Receives the broker's log messages. Default: no logging. */
   readonly logger?: Logger
 }
 
@@ -43,15 +46,17 @@ const SETTINGS_OF_SHORT_LIFE: Readonly<Record<string, string>> = {
 }
 
 /**
- * A whole broker inside a program: for tests, and for applications that bring their own. Clients connect to
- * `bootstrap` as to any other. Several may run side by side.
+ * A Kafka-compatible broker that runs in the current process, for tests and small applications. Connect any
+ * Kafka client to `bootstrap`. One process can run several brokers.
  */
 export class EmbeddedBroker {
+  /** The host of the Kafka listener. */
   readonly host: string
+  /** The port of the Kafka listener. */
   readonly port: number
-  /** The path of the data directory; under `'memory'` one on `disk`. */
+  /** The path of the data directory. With `'memory'`, this is a path on `disk`. */
   readonly dataDirectory: string
-  /** The disk of `'memory'`, else null. */
+  /** The in-memory file system, or null if the broker uses a real directory. */
   readonly disk: MemoryFileSystem | null
   readonly #broker: Broker
   readonly #temporaryDirectory: string | null
@@ -68,8 +73,10 @@ export class EmbeddedBroker {
   }
 
   /**
-   * Resolves when clients can connect and the topics are there. Rejects when the port is taken, the directory is not
-   * usable or in use, or a setting is wrong (OptionsError, which names everything that is); nothing is left open then.
+   * Starts a broker. Resolves when clients can connect and the requested topics exist.
+   *
+   * Rejects if the port is in use, the data directory is locked or unusable, or a setting is invalid
+   * (`OptionsError`). A failed start leaves no resources open.
    */
   static async start(options: EmbeddedBrokerOptions = {}): Promise<EmbeddedBroker> {
     const { host = '127.0.0.1', port = 0, settings = {}, topics = [], logger = silentLogger } = options
@@ -95,12 +102,12 @@ export class EmbeddedBroker {
     }
   }
 
-  /** The address for clients: `host:port`. */
+  /** The bootstrap address for Kafka clients, as `host:port`. */
   get bootstrap(): string {
     return `${this.host.includes(':') ? `[${this.host}]` : this.host}:${this.port}`
   }
 
-  /** The URL of the HTTP listener; null without the setting `http.listener` (`127.0.0.1:0` for a free port). */
+  /** The URL of the HTTP API, or null unless `http.listener` is set. Use `127.0.0.1:0` for a free port. */
   get httpUrl(): string | null {
     const address = this.#broker.http
     if (address === null) return null
@@ -108,15 +115,15 @@ export class EmbeddedBroker {
   }
 
   /**
-   * The address where other brokers join this one's cluster (setting `peer.join`); null without the setting `peer.listener`
-   * (`127.0.0.1:0` for a free port).
+   * The address that other brokers set as `peer.join` to join this broker's cluster. Null unless
+   * `peer.listener` is set. Use `127.0.0.1:0` for a free port.
    */
   get peerAddress(): string | null {
     const address = this.#broker.peerAddress
     return address === null ? null : formatHostAndPort(address)
   }
 
-  /** Creates topics; rejects with a KafkaError (TOPIC_ALREADY_EXISTS and so on). */
+  /** Creates topics. Rejects with a `KafkaError`, such as `TOPIC_ALREADY_EXISTS`. */
   async createTopics(...topics: readonly (string | TopicSpecification)[]): Promise<void> {
     const bootstrap = [{ host: this.host, port: this.port }]
     const cluster = await Cluster.open({ bootstrap, environment: systemEnvironment })
@@ -128,13 +135,16 @@ export class EmbeddedBroker {
     }
   }
 
-  /** Answers what was asked, writes what was taken, frees port, files and timers, removes a temporary directory. */
+  /**
+   * Shuts down gracefully: finishes pending requests and writes, then releases ports, files and timers.
+   * Deletes the data directory if it is temporary.
+   */
   close(): Promise<void> {
     this.#closing ??= this.#broker.close().finally(() => removeTemporary(this.#temporaryDirectory))
     return this.#closing
   }
 
-  /** `await using broker = await Broker.start()`, where Node has it. */
+  /** Closes the broker at the end of an `await using` block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
   }

@@ -2,10 +2,10 @@ import type { TopicSpecification } from './client/topic-specification.ts'
 import { EmbeddedBroker, type EmbeddedBrokerOptions } from './embedded-broker.ts'
 import { MemoryFileSystem } from './storage/files/memory-file-system.ts'
 
-/** The options of a cluster inside a program. All of it may be left out. */
+/** Options for `Cluster.start`. All are optional. */
 export interface EmbeddedClusterOptions
   extends Pick<EmbeddedBrokerOptions, 'settings' | 'topics' | 'logger'> {
-  /** The number of brokers, 3 if not said. */
+  /** The number of brokers. Default: 3. */
   readonly brokers?: number
 }
 
@@ -16,8 +16,8 @@ interface Member {
 }
 
 /**
- * Several brokers inside a program that are one cluster, their data in memory: for tests of what an application does when brokers
- * are lost. Clients connect to `bootstrap`.
+ * A cluster of in-memory brokers that runs in the current process. Use it to test how your application
+ * handles a broker failover. Connect any Kafka client to `bootstrap`.
  */
 export class EmbeddedCluster {
   readonly #options: EmbeddedClusterOptions
@@ -27,7 +27,10 @@ export class EmbeddedCluster {
     this.#options = options
   }
 
-  /** Resolves when all brokers are there, and the topics. Rejects as a single broker does, and leaves nothing open then. */
+  /**
+   * Starts a cluster. Resolves when all brokers have joined and the requested topics exist. Rejects for the
+   * same reasons as `Broker.start`, and leaves no resources open.
+   */
   static async start(options: EmbeddedClusterOptions = {}): Promise<EmbeddedCluster> {
     const { brokers = 3, topics = [] } = options
     const cluster = new EmbeddedCluster(options)
@@ -41,17 +44,17 @@ export class EmbeddedCluster {
     }
   }
 
-  /** The brokers in the order of their numbers, which begin at 1; those that were stopped too. */
+  /** All brokers, including stopped ones. Broker number 1 is at index 0. */
   get brokers(): readonly EmbeddedBroker[] {
     return this.#members.map(({ broker }) => broker)
   }
 
-  /** The addresses of all brokers for clients: `host:port`, with commas between them. */
+  /** The `host:port` addresses of all brokers, separated by commas. */
   get bootstrap(): string {
     return this.brokers.map(({ bootstrap }) => bootstrap).join(',')
   }
 
-  /** Creates topics, with a replica on each broker up to three unless it is said otherwise. */
+  /** Creates topics. The default replication factor is the number of brokers, up to 3. */
   createTopics(...topics: readonly (string | TopicSpecification)[]): Promise<void> {
     const replicationFactor = Math.min(3, this.#members.length)
     const specifications = topics.map((topic) => ({
@@ -61,14 +64,14 @@ export class EmbeddedCluster {
     return this.#running().createTopics(...specifications)
   }
 
-  /** Stops the broker of that number in order, as `brokers[number - 1].close()` does. Others lead what it led. */
+  /** Gracefully stops a broker by its number, starting at 1. Its partitions fail over to other brokers. */
   async stop(number: number): Promise<void> {
     const member = this.#member(number)
     member.isRunning = false
     await member.broker.close()
   }
 
-  /** Starts the broker of that number again, with its data and at its address; one that runs is stopped before. */
+  /** Restarts a broker with the same data and address. Stops the broker first if it is running. */
   async restart(number: number): Promise<void> {
     const member = this.#member(number)
     await this.stop(number)
@@ -82,7 +85,7 @@ export class EmbeddedCluster {
     await Promise.all(this.brokers.map((broker) => broker.close()))
   }
 
-  /** `await using cluster = await Cluster.start()`, where Node has it. */
+  /** Closes the cluster at the end of an `await using` block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
   }
@@ -107,13 +110,16 @@ export class EmbeddedCluster {
 
   #running(): EmbeddedBroker {
     const member = this.#members.find(({ isRunning }) => isRunning)
-    if (member === undefined) throw new RangeError('no broker of the cluster runs')
+    if (member === undefined) throw new RangeError('all brokers in the embedded cluster are stopped')
     return member.broker
   }
 
   #member(number: number): Member {
     const member = this.#members[number - 1]
-    if (member === undefined) throw new RangeError(`there is no broker ${number} of ${this.#members.length}`)
+    if (member === undefined)
+      throw new RangeError(
+        `broker ${number} does not exist: the cluster has brokers 1 to ${this.#members.length}`,
+      )
     return member
   }
 }

@@ -71,7 +71,7 @@ class Redrive {
     } catch (error) {
       if (!isKafkaError(error, 'PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH')) throw error
       throw new CliError(
-        `another dlq redrive of ${this.#topic} has taken over, or brokers were away for too long: run it again for what is left`,
+        `the redrive of ${this.#topic} was interrupted because another redrive started or its transaction timed out: run the command again to redrive the remaining records`,
       )
     } finally {
       await this.#producer?.close()
@@ -109,7 +109,7 @@ class Redrive {
     const { topic, partition, redriven } = from
     if (!redriven.hasRoom)
       throw new CliError(
-        `too many records of ${topic} [${partition}] are left between others: write these back first, without --reason`,
+        `cannot track any more skipped records in ${topic} partition ${partition}: run the redrive without --reason to include the records that earlier runs skipped`,
       )
     const sending: Promise<unknown>[] = []
     const counts = new Map<string, number>()
@@ -183,12 +183,13 @@ async function dlqRedrive(session: Session, topic: string, options: RedriveOptio
   const dryRun = options.dryRun === true
   for (const [target, records] of counts)
     if (json) await io.out(`${JSON.stringify({ topic, to: target, records, dryRun })}\n`)
-    else io.note(`${records} record${records === 1 ? '' : 's'} ${dryRun ? 'would go' : 'went'} to ${target}`)
+    else
+      io.note(`${dryRun ? 'would send' : 'sent'} ${records} record${records === 1 ? '' : 's'} to ${target}`)
   if (homeless > 0)
     throw new CliError(
-      `${topic} has records that do not say where they come from, as dead letters do (${homeless}): name a topic with --to`,
+      `skipped ${homeless} record${homeless === 1 ? '' : 's'} in ${topic} with no header that names the source topic: choose a destination with --to`,
     )
-  if (counts.size === 0 && !json) io.note(`nothing to write back from ${topic}`)
+  if (counts.size === 0 && !json) io.note(`no records to redrive from ${topic}`)
   return EXIT_OK
 }
 
@@ -196,14 +197,18 @@ async function dlqRedrive(session: Session, topic: string, options: RedriveOptio
 export function redriveCommand(group: Command, wiring: Wiring): void {
   const command = group
     .command('redrive <topic>')
-    .description('write dead letters back to where they came from, each once')
-    .option('--to <topic>', 'write them to this topic')
-    .option('--reason <text>', 'only those whose reason holds this text')
-    .option('--rate <number>', 'write so many a second at most', parseCount)
-    .option('--dry-run', 'only tell how many would go where')
+    .description('send dead-lettered records back for reprocessing, once each')
+    .option('--to <topic>', 'send the records to this topic instead of their retry or source topic')
+    .option('--reason <text>', 'redrive only records whose failure reason contains this text')
+    .option('--rate <count>', 'maximum number of records to redrive per second', parseCount)
+    .option('--dry-run', 'show how many records would go to each topic, without writing them')
     .action((topic: string, options: RedriveOptions) =>
       wiring.client(command, (session) => dlqRedrive(session, topic, options)),
     )
+  wiring.details(
+    command,
+    "Records from a millrace/consumer go to that consumer group's retry topic. Other records go to the source topic named in their headers. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
+  )
   wiring.example(
     command,
     'millrace dlq redrive billing.dlq --dry-run',

@@ -67,15 +67,15 @@ describe('dlq list', () => {
       {
         topic: 'billing.dlq',
         records: 3,
-        left: 3,
+        pending: 3,
         newest,
         reasons: [
           { reason: 'timeout', count: 2 },
           { reason: 'no', count: 1 },
         ],
       },
-      { topic: 'connect-errors', records: 1, left: 1, newest, reasons: [] },
-      { topic: 'orders.DLT', records: 0, left: 0, newest: null, reasons: [] },
+      { topic: 'connect-errors', records: 1, pending: 1, newest, reasons: [] },
+      { topic: 'orders.DLT', records: 0, pending: 0, newest: null, reasons: [] },
     ])
     expect((await say('dlq list')).lines[1]).toMatch(/^billing\.dlq +3 +3 +20\S+Z +timeout$/)
   })
@@ -113,16 +113,16 @@ describe('dlq redrive', () => {
     await say('produce billing.dlq --from-json', letter('1', 'no', 1), letter('2', 'no', 2))
     expect(await say('dlq redrive billing.dlq --dry-run')).toMatchObject({
       exitCode: 0,
-      notes: ['2 records would go to billing.retry'],
+      notes: ['would send 2 records to billing.retry'],
     })
-    expect(await say('dlq redrive billing.dlq')).toMatchObject({ notes: ['2 records went to billing.retry'] })
+    expect(await say('dlq redrive billing.dlq')).toMatchObject({ notes: ['sent 2 records to billing.retry'] })
     expect(await say('dlq redrive billing.dlq')).toMatchObject({
-      notes: ['nothing to write back from billing.dlq'],
+      notes: ['no records to redrive from billing.dlq'],
     })
     await say('produce billing.dlq --from-json', letter('3', 'no', 3))
-    expect(await say('dlq redrive billing.dlq')).toMatchObject({ notes: ['1 record went to billing.retry'] })
+    expect(await say('dlq redrive billing.dlq')).toMatchObject({ notes: ['sent 1 record to billing.retry'] })
     expect(await valuesIn('billing.retry')).toEqual(['1', '2', '3'])
-    expect(jsonOf(await say('dlq list --json'))).toMatchObject([{ records: 3, left: 0 }, {}])
+    expect(jsonOf(await say('dlq list --json'))).toMatchObject([{ records: 3, pending: 0 }, {}])
   })
 
   it('writes back those of one reason, and the others later', async () => {
@@ -133,7 +133,7 @@ describe('dlq redrive', () => {
     )
     await say('dlq redrive billing.dlq --reason timeout')
     expect(await valuesIn('billing.retry')).toEqual(['0', '2', '4'])
-    expect(jsonOf(await say('dlq list --json'))).toMatchObject([{ records: 5, left: 2 }, {}])
+    expect(jsonOf(await say('dlq list --json'))).toMatchObject([{ records: 5, pending: 2 }, {}])
     await say('dlq redrive billing.dlq')
     expect(await valuesIn('billing.retry')).toEqual(['0', '2', '4', '1', '3'])
   })
@@ -160,18 +160,14 @@ describe('dlq redrive', () => {
     const { exitCode, notes } = await say('dlq redrive orders')
     expect([exitCode, notes]).toEqual([
       1,
-      [
-        expect.stringContaining(
-          'orders has records that do not say where they come from, as dead letters do (2)',
-        ),
-      ],
+      [expect.stringContaining('skipped 2 records in orders with no header that names the source topic')],
     ])
   })
 
   it('wants a topic for what does not say where it comes from, and keeps it until then', async () => {
     await say('produce orders.DLT --from-json', { value: 'x' })
     const { exitCode, notes } = await say('dlq redrive orders.DLT')
-    expect([exitCode, notes.at(-1)]).toEqual([1, expect.stringContaining('name a topic with --to')])
+    expect([exitCode, notes.at(-1)]).toEqual([1, expect.stringContaining('choose a destination with --to')])
     await say('dlq redrive orders.DLT --to notes')
     expect(await valuesIn('notes')).toEqual(['x'])
   })
@@ -180,11 +176,11 @@ describe('dlq redrive', () => {
     await say('produce billing.dlq --from-json', letter('1', 'no', 1), letter('2', 'no', 2))
     const first = say('dlq redrive billing.dlq --rate 1')
     while ((await valuesIn('billing.retry')).length === 0);
-    expect(await say('dlq redrive billing.dlq')).toMatchObject({ notes: ['1 record went to billing.retry'] })
+    expect(await say('dlq redrive billing.dlq')).toMatchObject({ notes: ['sent 1 record to billing.retry'] })
     const { exitCode, notes } = await first
     expect([exitCode, notes.at(-1)]).toEqual([
       1,
-      expect.stringContaining('another dlq redrive of billing.dlq has taken over'),
+      expect.stringContaining('the redrive of billing.dlq was interrupted because another redrive started'),
     ])
     expect(await valuesIn('billing.retry')).toEqual(['1', '2'])
   })

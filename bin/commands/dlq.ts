@@ -39,18 +39,19 @@ async function dlqList(session: Session): Promise<number> {
     const left = found.reduce((sum, { start, end, redriven }) => sum + redriven.missing(start, end), 0)
     const newestAt = letters.length === 0 ? null : timeText(letters.at(-1)!.timestampMs)
     const reasons = reasonsOf(letters)
-    if (json) await io.out(`${JSON.stringify({ topic: name, records, left, newest: newestAt, reasons })}\n`)
+    if (json)
+      await io.out(`${JSON.stringify({ topic: name, records, pending: left, newest: newestAt, reasons })}\n`)
     else rows.push([name, records, left, newestAt ?? '-', reasons[0]?.reason ?? '-'])
   }
   if (json) return EXIT_OK
   if (rows.length === 0) {
-    io.note('there are no dead-letter topics')
+    io.note('no dead-letter topics found')
     return EXIT_OK
   }
   const heading = [
     { title: 'TOPIC', name: true },
     { title: 'RECORDS', numeric: true },
-    { title: 'LEFT', numeric: true },
+    { title: 'PENDING', numeric: true },
     { title: 'NEWEST' },
     { title: 'REASON' },
   ]
@@ -84,7 +85,7 @@ async function dlqShow(session: Session, topic: string, { count }: ShowOptions):
     return EXIT_OK
   }
   if (records.length === 0) {
-    io.note(`nothing is in ${topic}`)
+    io.note(`no records in ${topic}`)
     return EXIT_OK
   }
   const rows = records.map(({ partition, offset, timestampMs, key, value, headers }) => {
@@ -102,7 +103,7 @@ async function dlqShow(session: Session, topic: string, { count }: ShowOptions):
   const heading = [
     { title: 'OFFSET', name: true },
     { title: 'TIME', name: true },
-    { title: 'FROM', name: true },
+    { title: 'SOURCE', name: true },
     { title: 'REASON' },
     { title: 'KEY' },
     { title: 'VALUE' },
@@ -113,17 +114,21 @@ async function dlqShow(session: Session, topic: string, { count }: ShowOptions):
 
 /** The `dlq` group of commands. */
 export function dlqCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('dlq').description('dead letters: records that could not be handled')
+  const group = program.command('dlq').description('inspect and redrive dead-letter topics')
   const list = group
     .command('list')
     .alias('ls')
-    .description('list the dead-letter topics, of whichever client')
+    .description('list dead-letter topics and how many records await a redrive')
     .action(() => wiring.client(list, dlqList))
+  wiring.details(
+    list,
+    'Lists topics whose name ends in .dlq, -dlq, .dlt or -dlt, and topics whose newest record has dead-letter headers. PENDING counts the records that have not been redriven. REASON is the most common failure reason among the newest records.',
+  )
   wiring.example(list, 'millrace dlq list')
   const show = group
     .command('show <topic>')
-    .description('show where dead letters come from, and why they are there')
-    .option('-n, --count <number>', 'show so many of the newest', parseCount, 10)
+    .description('show the newest dead-lettered records with their source and failure reason')
+    .option('-n, --count <count>', 'number of records to show', parseCount, 10)
     .action((topic: string, options: ShowOptions) =>
       wiring.client(show, (session) => dlqShow(session, topic, options)),
     )

@@ -43,8 +43,8 @@ async function webhookAdd(
     ...definitionOf(url, options),
   }
   for (const [member, how] of [
-    ['url', 'say where records are sent: millrace webhook add NAME URL'],
-    ['topics', 'say which records are sent, by --topic'],
+    ['url', 'missing webhook URL: run millrace webhook add <name> <url>'],
+    ['topics', 'missing source topic for the webhook: pass --topic <name>'],
   ] as const)
     if (!(member in definition)) throw new CliError(how, EXIT_USAGE)
   const response = await new BrokerHttp(io, options).askJson('PUT', webhookPath(id), definition)
@@ -54,9 +54,11 @@ async function webhookAdd(
     return EXIT_OK
   }
   const isNew = response.status === 201
-  io.note(`${isNew ? 'added' : 'set'} ${id}: ${shown.topics.join(', ')} to ${shown.url}`)
+  io.note(
+    `${isNew ? 'created' : 'updated'} webhook ${id}: delivers ${shown.topics.join(', ')} to ${shown.url}`,
+  )
   for (const topic of shown.state.missing_topics)
-    io.note(`there is no topic ${topic} yet: what is written to it is sent once it is there`)
+    io.note(`topic ${topic} does not exist yet; delivery starts when it is created`)
   // Whoever has given it knows it.
   if (shown.secret !== undefined && !('secret' in definition)) await showSecret(io, shown.secret)
   return EXIT_OK
@@ -64,8 +66,7 @@ async function webhookAdd(
 
 /** Prints a secret that can't be asked for again, and tells what it is for. */
 export async function showSecret(io: Io, secret: string): Promise<void> {
-  io.note('keep its secret, which is not shown again. By it receivers see who has sent something; so does')
-  io.note('  millrace webhook verify --secret SECRET')
+  io.note('save this signing secret now; receivers need it to verify requests, and it is not shown again')
   await io.out(`${secret}\n`)
 }
 
@@ -109,44 +110,68 @@ async function objectIn(file: string): Promise<object> {
   } catch {
     // Told below.
   }
-  throw new CliError(`${file} is no webhook: it must be an object of JSON`)
+  throw new CliError(`invalid webhook definition in ${file}: the file must contain a JSON object`)
 }
 
 /** A rate such as 100/1s. */
 function parseRate(text: string): NonNullable<AddOptions['rate']> {
   const [, limit, count = '1', unit] = /^(\d{1,9})\/(\d{1,9})?(ms|s|m|h|d)$/.exec(text) ?? []
-  if (limit === undefined) throw new InvalidArgumentError('it must be a number and a length, such as 100/1s.')
+  if (limit === undefined)
+    throw new InvalidArgumentError('expected a request count and a duration, such as 100/1s.')
   return { limit: Number(limit), window: `${count}${unit}` }
 }
 
 /** The `webhook add` command, of which `command` has the name and the options of all its like. */
 export function webhookAddCommand(command: Command, wiring: Wiring): void {
   command
-    .description('make a webhook, or put another in its place')
-    .option('--topic <name>', 'a topic whose records it gets; repeatable', collectNames)
-    .option('--event-type <type>', 'only records of this type, or order.* ; repeatable', collectNames)
-    .option('--match <header=value>', 'only records with this header; repeatable', collectPairs)
-    .addOption(new Option('--mode <name>', 'the form of the requests (default: standard)').choices(MODES))
-    .option('--envelope', 'put a JSON object around each value')
-    .option('--header <name=value>', 'a further header of each request; repeatable', collectPair)
-    .option('--secret <text>', 'sign by this secret (default: one is made)')
-    .addOption(
-      new Option('--ordering <of>', 'what waits for the one before it (default: none)').choices(ORDERINGS),
+    .description('create or replace a webhook')
+    .option('--topic <name>', 'topic to deliver records from; repeatable', collectNames)
+    .option(
+      '--event-type <type>',
+      'deliver only this event type, such as order.paid or order.*; repeatable',
+      collectNames,
     )
-    .option('--concurrency <number>', 'the most requests at a time (default: 10)', parseCount)
-    .option('--rate <count/length>', 'the most requests in a time: 100/1s', parseRate)
-    .option('--timeout <length>', 'the time for each request (default: 15s)', parseLength)
-    .addOption(
-      new Option('--retry <profile>', 'for half a minute, or for a day (default: short)').choices(
-        RETRY_PROFILES,
-      ),
+    .option(
+      '--match <header=value>',
+      'deliver only records with this header value; repeat a header to accept any of several values',
+      collectPairs,
     )
-    .option('--dead-letter <topic>', 'the topic for what is given up (default: that of the record with .dlq)')
-    .option('--from-beginning', 'send what is there already too')
-    .option('--file <path>', 'the webhook as JSON; what options say counts before that')
+    .addOption(
+      new Option('--mode <mode>', 'request format and signature scheme (default: standard)').choices(MODES),
+    )
+    .option('--envelope', 'wrap each record value in a JSON envelope')
+    .option('--header <name=value>', 'extra HTTP header to send with every request; repeatable', collectPair)
+    .option('--secret <secret>', 'signing secret (default: keep the current secret, or generate one)')
+    .addOption(
+      new Option(
+        '--ordering <order>',
+        'delivery order: none, per key or per partition (default: none)',
+      ).choices(ORDERINGS),
+    )
+    .option('--concurrency <count>', 'maximum number of concurrent requests (default: 10)', parseCount)
+    .option('--rate <count/duration>', 'maximum request rate, such as 100/1s', parseRate)
+    .option('--timeout <duration>', 'timeout for each request (default: 15s)', parseLength)
+    .addOption(
+      new Option(
+        '--retry <profile>',
+        'retry schedule: short lasts about 30 seconds, long about 28 hours (default: short)',
+      ).choices(RETRY_PROFILES),
+    )
+    .option(
+      '--dead-letter <topic>',
+      'topic for records whose last attempt failed (default: the source topic name plus .dlq)',
+    )
+    .option('--from-beginning', 'also deliver the records that are already in the topics')
+    .option('--file <path>', 'read the definition from a JSON file; flags override it')
     .action((id: string, url: string | undefined, options: AddOptions) =>
       wiring.local(command, (io, json) => webhookAdd(io, json, id, url, options)),
     )
+  wiring.details(
+    command,
+    'The command replaces the whole definition, so settings that you omit return to their defaults. A generated signing secret is printed only once.',
+    'Some settings have no flag. Put them in a JSON file in the format that "millrace webhook describe --json" prints.',
+    'The URL must use HTTPS on port 443 and resolve to a public address, unless the broker config egress.allowed.networks allows its address (SSRF protection).',
+  )
   wiring.example(
     command,
     'millrace webhook add shop https://shop.example/hook --topic orders',

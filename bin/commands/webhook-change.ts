@@ -21,14 +21,14 @@ interface Deed {
 const DEEDS: readonly Deed[] = [
   {
     name: 'pause',
-    description: 'send nothing to webhooks until they are resumed',
+    description: 'pause webhook delivery',
     method: 'POST',
     path: '/pause',
     done: 'paused',
   },
   {
     name: 'resume',
-    description: 'send to paused or disabled webhooks again, from where they were',
+    description: 'resume paused or disabled webhooks from where they stopped',
     method: 'POST',
     path: '/resume',
     done: 'resumed',
@@ -47,7 +47,7 @@ async function webhookChange(
   for (const id of ids) {
     const answer = rightOf(await http.askJson(method, webhookPath(id, path)))
     if (json) await io.out(`${JSON.stringify(answer)}\n`)
-    else io.note(`${done} ${id}`)
+    else io.note(`${done} webhook ${id}`)
   }
   return EXIT_OK
 }
@@ -73,7 +73,9 @@ async function webhookRotate(
     return EXIT_OK
   }
   const until = shown.secrets[1]?.until
-  io.note(`${id} has a new secret${until ? `; the former one signs too until ${until}` : ''}`)
+  io.note(
+    `rotated the secret of webhook ${id}${until ? `; requests are also signed with the previous secret until ${until}` : ''}`,
+  )
   // Whoever has given it knows it.
   if (secret === undefined) await showSecret(io, shown.secret!)
   return EXIT_OK
@@ -90,9 +92,13 @@ export function webhookChangeCommands(begin: (words: string) => Command, wiring:
     wiring.example(command, `millrace webhook ${deed.name} shop`)
   }
   const rotate = begin('rotate <name>')
-    .description('give a webhook a new secret')
-    .option('--secret <text>', 'this one (default: one is made)')
-    .option('--grace <length>', 'the former one signs too for so long (default: 1d)', parseLength)
+    .description("rotate a webhook's signing secret")
+    .option('--secret <secret>', 'new signing secret (default: generate one)')
+    .option(
+      '--grace <duration>',
+      'how long to keep signing with the previous secret as well (default: 1d)',
+      parseLength,
+    )
     .action((id: string, options: RotateOptions) =>
       wiring.local(rotate, (io, json) => webhookRotate(io, json, id, options)),
     )

@@ -28,7 +28,7 @@ async function webhookList(
     prefix,
   })
   if (json) for (const webhook of webhooks) await io.out(`${JSON.stringify(webhook)}\n`)
-  else if (webhooks.length === 0) io.note('no webhooks')
+  else if (webhooks.length === 0) io.note('no webhooks found')
   else {
     const heading = [
       { title: 'NAME', name: true },
@@ -45,7 +45,7 @@ async function webhookList(
     })
     await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   }
-  if (hasMore) io.note(`there are more: --count shows more than ${count}`)
+  if (hasMore) io.note(`showing the first ${count} webhooks; raise --count to see more`)
   return EXIT_OK
 }
 
@@ -132,16 +132,16 @@ async function webhookAttempts(
     asked,
   )
   if (json) for (const attempt of attempts) await io.out(`${JSON.stringify(attempt)}\n`)
-  else if (attempts.length === 0) io.note('no attempts')
+  else if (attempts.length === 0) io.note('no delivery attempts found')
   else {
     const heading = [
       { title: 'TIME' },
       { title: 'MESSAGE', name: true },
-      { title: 'FROM' },
+      { title: 'SOURCE' },
       { title: 'ATTEMPT', numeric: true },
       { title: 'STATE' },
-      { title: 'ANSWER' },
-      { title: 'TOOK', numeric: true },
+      { title: 'RESPONSE' },
+      { title: 'DURATION', numeric: true },
     ]
     const rows = attempts.map(rowOf)
     await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
@@ -154,7 +154,7 @@ function rowOf(attempt: ShownAttempt): readonly (string | number)[] {
   if (attempt.type === 'breaker') return [at, '-', '-', '-', `breaker ${state}`, '-', '-']
   if (attempt.type === 'disabled') return [at, '-', '-', '-', 'disabled', reason ?? '-', '-']
   if (attempt.type === 'missed')
-    return [at, '-', `${topic}/${partition}`, '-', 'missed', `${count} were deleted`, '-']
+    return [at, '-', `${topic}/${partition}`, '-', 'missed', `${count} deleted before delivery`, '-']
   return [
     at,
     attempt.message ?? '-',
@@ -171,26 +171,38 @@ export function webhookListCommands(begin: (words: string) => Command, wiring: W
   const list = begin('list')
     .alias('ls')
     .description('list webhooks')
-    .option('--prefix <text>', 'only those whose names begin with it', '')
-    .option('--count <number>', 'show so many at most', parseCount, 100)
+    .option('--prefix <text>', 'list only webhooks whose name starts with this prefix', '')
+    .option('--count <count>', 'maximum number of webhooks to list', parseCount, 100)
     .action((options: ListOptions) => wiring.local(list, (io, json) => webhookList(io, json, options)))
+  wiring.details(
+    list,
+    "DELIVERED and FAILED restart from zero when the webhook's leader changes or restarts.",
+  )
   wiring.example(list, 'millrace webhook list')
   const describe = begin('describe <name...>')
-    .description('show all about webhooks')
+    .description('show the definition and delivery status of webhooks')
     .action((ids: string[], options: HttpOption) =>
       wiring.local(describe, (io, json) => webhookDescribe(io, json, ids, options)),
     )
   wiring.example(describe, 'millrace webhook describe shop')
   const attempts = begin('attempts <name>')
-    .description('list the last attempts to deliver')
+    .description("list a webhook's delivery attempts, newest first")
     .addOption(
-      new Option('--state <state>', 'only with this outcome').choices([...ATTEMPT_STATES, ...OTHER_EVENTS]),
+      new Option('--state <state>', 'list only attempts or events in this state').choices([
+        ...ATTEMPT_STATES,
+        ...OTHER_EVENTS,
+      ]),
     )
-    .option('--message <id>', 'only to deliver this message')
-    .option('--since <time>', 'only from then on, or from so long ago: 1h')
-    .option('--count <number>', 'show so many at most', parseCount, 20)
+    .option('--message <id>', 'list only attempts for this message ID')
+    .option('--since <time>', 'list only attempts since this timestamp, or since a duration ago such as 1h')
+    .option('--count <count>', 'maximum number of attempts to list', parseCount, 20)
     .action((id: string, options: AttemptsOptions) =>
       wiring.local(attempts, (io, json) => webhookAttempts(io, json, id, options)),
     )
+  wiring.details(
+    attempts,
+    'An attempt is delivered, failed (will be retried), throttled (postponed), gone (410 response) or dead (dead-lettered). The other events are missed (records were deleted before delivery), breaker (the circuit breaker opened or closed) and disabled.',
+    'With --json, each attempt includes the start of the response body.',
+  )
   wiring.example(attempts, 'millrace webhook attempts shop --state failed --since 1h')
 }

@@ -47,10 +47,10 @@ async function webhookListen(io: Io, json: boolean, options: ListenOptions): Pro
     server.listen(port, HOST)
     await once(server, 'listening').catch((error: unknown) => {
       const why = error instanceof Error ? error.message : String(error)
-      throw new CliError(`cannot listen: ${why}; --port takes another port`)
+      throw new CliError(`cannot start the webhook receiver: ${why}; choose another port with --port`)
     })
-    io.note(`listening at http://${HOST}:${(server.address() as AddressInfo).port}`)
-    if (secrets.length === 0) io.note('without --secret nothing is checked')
+    io.note(`listening on http://${HOST}:${(server.address() as AddressInfo).port}`)
+    if (secrets.length === 0) io.note('signatures are not verified; pass --secret to verify them')
     await stopped
     io.note(summaryOf(counts))
     return EXIT_OK
@@ -66,8 +66,8 @@ function lineOf(delivery: AnsweredDelivery, isChecked: boolean): string {
   const facts = [
     ...(type === null ? [] : [printable(type)]),
     `${bytes} ${bytes === 1 ? 'byte' : 'bytes'}`,
-    ...(times > 1 ? [`came again (${times})`] : []),
-    ...(isChecked ? [problem === null ? `signed (${signedBy})` : `REFUSED: ${problem}`] : []),
+    ...(times > 1 ? [`duplicate (received ${times} times)`] : []),
+    ...(isChecked ? [problem === null ? `verified (${signedBy})` : `REJECTED: ${problem}`] : []),
   ]
   return `${timeText(atMs)}  ${status}  ${id === null ? '-' : printable(id)}  ${facts.join(', ')}`
 }
@@ -81,27 +81,28 @@ function summaryOf(counts: {
   const { deliveries, again, refused, failed } = counts
   const parts = [
     `${deliveries} ${deliveries === 1 ? 'delivery' : 'deliveries'}`,
-    ...(again > 0 ? [`${again} of an id that had come before`] : []),
-    ...(refused > 0 ? [`${refused} refused`] : []),
-    ...(failed > 0 ? [`${failed} answered with an error`] : []),
+    ...(again > 0 ? [`${again} with a duplicate ID`] : []),
+    ...(refused > 0 ? [`${refused} rejected`] : []),
+    ...(failed > 0 ? [`${failed} given an error response`] : []),
   ]
   return parts.join(', ')
 }
 
 function parseStatus(text: string): number {
-  if (!/^[2-5]\d\d$/.test(text)) throw new InvalidArgumentError('it must be a status from 200 to 599.')
+  if (!/^[2-5]\d\d$/.test(text))
+    throw new InvalidArgumentError('expected an HTTP status code from 200 to 599.')
   return Number(text)
 }
 
 function parseShare(text: string): number {
   const share = /^\d*\.?\d+$/.test(text) ? Number(text) : Number.NaN
-  if (!(share <= 1)) throw new InvalidArgumentError('it must be a part of 1, such as 0.1.')
+  if (!(share <= 1)) throw new InvalidArgumentError('expected a fraction from 0 to 1, such as 0.1.')
   return share
 }
 
 function parseUrl(text: string): string {
   if (!/^https?:\/\//.test(text) || !URL.canParse(text))
-    throw new InvalidArgumentError('it must be a URL, such as http://127.0.0.1:3000/hooks.')
+    throw new InvalidArgumentError('expected an HTTP or HTTPS URL, such as http://127.0.0.1:3000/hooks.')
   return text
 }
 
@@ -109,17 +110,30 @@ function parseUrl(text: string): string {
 export function webhookListenCommand(group: Command, wiring: Wiring): void {
   const command = group
     .command('listen')
-    .description('receive webhooks on this machine, check them, and print a line for each')
-    .option('--port <port>', 'the port; 0: any that is free', parseWhole, PORT_DEFAULT)
-    .option('--secret <text>', 'a secret, or public key, to check by; repeatable', collectNames)
-    .option('--status <code>', 'answer with this status', parseStatus, 200)
-    .option('--fail-rate <part>', 'answer this part of the deliveries with 500, such as 0.1', parseShare, 0)
-    .option('--delay <length>', 'wait so long before each answer', parseLength, 0)
-    .option('--forward <url>', 'send what is good on to this URL, and answer with its status', parseUrl)
+    .description('run a local test receiver that verifies and prints each delivery')
+    .option('--port <port>', 'port to listen on at 127.0.0.1; 0 picks a free port', parseWhole, PORT_DEFAULT)
+    .option(
+      '--secret <secret>',
+      'verify signatures with this secret or public key, and respond 401 if invalid; repeatable',
+      collectNames,
+    )
+    .option('--status <code>', 'HTTP status code to respond with', parseStatus, 200)
+    .option(
+      '--fail-rate <fraction>',
+      'fraction of deliveries to fail with status 500, such as 0.1',
+      parseShare,
+      0,
+    )
+    .option('--delay <duration>', 'time to wait before each response', parseLength, 0)
+    .option(
+      '--forward <url>',
+      'forward accepted deliveries to this URL and respond with its status code',
+      parseUrl,
+    )
     .action((options: ListenOptions) => wiring.local(command, (io, json) => webhookListen(io, json, options)))
   wiring.example(
     command,
-    'millrace webhook listen --secret whsec_…',
+    'millrace webhook listen --secret whsec_...',
     'millrace webhook listen --fail-rate 0.1 --forward http://127.0.0.1:3000/hooks',
   )
 }

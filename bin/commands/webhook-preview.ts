@@ -51,7 +51,8 @@ async function webhookPreview(
     headers,
   }
   const request = requestOf(settings, secrets, message, timestampMs)
-  if (secret === undefined && secrets[0] !== undefined) io.note(`signed with a new secret: ${secrets[0]}`)
+  if (secret === undefined && secrets[0] !== undefined)
+    io.note(`signed with a generated secret: ${secrets[0]}`)
   const body = request.body.toString()
   if (json) await io.out(`${JSON.stringify({ headers: request.headers, body })}\n`)
   else {
@@ -65,16 +66,16 @@ async function webhookPreview(
 export function webhookPreviewCommand(group: Command, wiring: Wiring): void {
   const command = group
     .command('preview')
-    .argument('[value]', 'the value of the record; without one it is a tombstone')
-    .description('show the request by which a record comes to a webhook')
+    .argument('[value]', 'record value; omit it to preview a tombstone')
+    .description('print the HTTP request that a webhook would send for a record')
     .addOption(
-      new Option('--mode <mode>', 'which headers the receiver knows').choices(MODES).default('standard'),
+      new Option('--mode <mode>', 'request format and signature scheme').choices(MODES).default('standard'),
     )
-    .option('--envelope', 'with a JSON object around the value')
-    .option('--secret <text>', 'a secret of the webhook; repeatable (default: a new one)', collectNames)
-    .option('--topic <name>', 'the topic of the record', 'orders')
-    .option('-k, --key <text>', 'the key of the record')
-    .option('-H, --header <name=value>', 'a header of the record; repeatable', collectPairs)
+    .option('--envelope', 'wrap the record value in a JSON envelope')
+    .option('--secret <secret>', 'signing secret; repeatable (default: generate one)', collectNames)
+    .option('--topic <name>', 'topic of the record', 'orders')
+    .option('-k, --key <text>', 'record key')
+    .option('-H, --header <name=value>', 'record header; repeatable', collectPairs)
     .action((value: string | undefined, options: PreviewOptions) =>
       wiring.local(command, (io, json) => webhookPreview(io, json, value, options)),
     )

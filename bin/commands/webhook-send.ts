@@ -17,15 +17,16 @@ import { given, timeText, webhookPath } from '../webhook-http.ts'
 import type { Wiring } from '../wiring.ts'
 
 const FAULT_TEXTS: Readonly<Record<SendFault, string>> = {
-  blocked: 'the broker may not send there, see egress.allowed.networks',
-  dns_error: 'its name has no address',
-  connection_refused: 'nothing listens there',
-  connection_reset: 'it has closed the connection without an answer',
-  network_unreachable: 'no way leads there',
-  timeout: 'it has not answered in time',
-  tls_error: 'its certificate is not trusted, or it wants one, see tls',
-  overloaded: 'the broker has too many connections, so that nothing was sent: try again',
-  network_error: 'the connection has failed',
+  blocked: 'SSRF protection blocked the webhook URL; see egress.allowed.networks',
+  dns_error: "the receiver's host name could not be resolved",
+  connection_refused: 'the receiver refused the connection',
+  connection_reset: 'the receiver closed the connection without responding',
+  network_unreachable: 'there is no network route to the receiver',
+  timeout: 'the receiver did not respond in time',
+  tls_error:
+    "the receiver's certificate is not trusted, or it requires a client certificate; check the webhook's tls settings",
+  overloaded: 'the broker has too many open connections and did not send the request; try again',
+  network_error: 'the connection to the receiver failed',
 }
 
 interface TestOptions extends HttpOption {
@@ -46,14 +47,15 @@ async function webhookTest(
   ) as {
     readonly state: string
     readonly status?: number
-    readonly answer?: string
+    readonly response?: string
     readonly error?: SendFault
     readonly duration_ms: number
   }
-  const { state, status, answer = '', error } = tried
+  const { state, status, response: answer = '', error } = tried
   if (json) await io.out(`${JSON.stringify(tried)}\n`)
   else {
-    const outcome = error === undefined ? `the answer is ${status}` : `${FAULT_TEXTS[error]} (${error})`
+    const outcome =
+      error === undefined ? `the receiver responded with HTTP ${status}` : `${FAULT_TEXTS[error]} (${error})`
     io.note(`${state} in ${formatDuration(tried.duration_ms)}: ${outcome}`)
     if (answer !== '') await io.out(`${printable(answer)}\n`)
   }
@@ -75,9 +77,12 @@ interface ReplayOptions extends ChangeOptions {
 async function webhookReplay(io: Io, json: boolean, id: string, options: ReplayOptions): Promise<number> {
   const { since, until, topic, partition, fromOffset, untilOffset, failed, message } = options
   if (since === undefined && fromOffset === undefined && !failed && message === undefined)
-    throw new CliError('say what is sent again: by --since, --from-offset, --failed or --message', EXIT_USAGE)
+    throw new CliError(
+      'specify which records to replay: pass --since, --from-offset, --failed or --message',
+      EXIT_USAGE,
+    )
   if ((fromOffset ?? untilOffset) !== undefined && (topic === undefined || partition === undefined))
-    throw new CliError('offsets are those of a partition: name it by --topic and --partition', EXIT_USAGE)
+    throw new CliError('--from-offset and --until-offset require --topic and --partition', EXIT_USAGE)
   const nowMs = io.environment.wallMs()
   const asked = given({
     topic,
@@ -93,32 +98,40 @@ async function webhookReplay(io: Io, json: boolean, id: string, options: ReplayO
     await new BrokerHttp(io, options).askJson('POST', webhookPath(id, '/replay'), asked),
   ) as { readonly offsets: number }
   if (json) await io.out(`${JSON.stringify(answer)}\n`)
-  else if (answer.offsets === 0) io.note('there is nothing to send again')
-  else if (failed || message !== undefined) io.note(`sending ${answer.offsets} again`)
-  else io.note(`sending again what ${id} wants of ${answer.offsets} records`)
+  else if (answer.offsets === 0) io.note('no records to replay')
+  else if (failed || message !== undefined)
+    io.note(`replaying ${answer.offsets} record${answer.offsets === 1 ? '' : 's'} to webhook ${id}`)
+  else
+    io.note(
+      `replaying up to ${answer.offsets} record${answer.offsets === 1 ? '' : 's'} to webhook ${id}; its filters still apply`,
+    )
   return EXIT_OK
 }
 
 /** The commands that have something sent. `group` is that of all about webhooks. */
 export function webhookSendCommands(group: Command, wiring: Wiring): void {
   const test = withHttpOption(group.command('test <name>'))
-    .description('send an example now, and show the answer')
-    .option('--event-type <type>', 'the type of its event (default: test)')
-    .option('--body <text>', 'the value of its record (default: an example)')
+    .description('send a test event and show the response; exit with 1 if delivery fails')
+    .option('--event-type <type>', 'event type of the test event (default: test)')
+    .option('--body <text>', 'record value to send (default: a sample event)')
     .action((id: string, options: TestOptions) =>
       wiring.local(test, (io, json) => webhookTest(io, json, id, options)),
     )
   wiring.example(test, 'millrace webhook test shop')
   const replay = withLockOptions(withHttpOption(group.command('replay <name>')))
-    .description('send records again, under the same ids')
-    .option('--since <time>', 'those from then on, or from so long ago: 2h')
-    .option('--until <time>', 'none from then on')
-    .option('--failed', 'only those that were given up, or are failing')
-    .option('--message <id>', 'this message, as attempts show it; repeatable', collectNames)
-    .option('--topic <name>', 'only of this topic')
-    .option('--partition <number>', 'only of this partition of it', parseWhole)
-    .option('--from-offset <offset>', 'those from this offset on', parseOffset)
-    .option('--until-offset <offset>', 'none from there on', parseOffset)
+    .description('deliver records again with their original message IDs')
+    .option('--since <time>', 'replay from this timestamp, or from a duration ago such as 2h')
+    .option('--until <time>', 'stop the replay before this time')
+    .option('--failed', 'replay only records that were dead-lettered or whose latest attempt failed')
+    .option(
+      '--message <id>',
+      'replay this message ID, as listed by webhook attempts; repeatable',
+      collectNames,
+    )
+    .option('--topic <name>', 'replay only records from this topic')
+    .option('--partition <number>', 'replay only records from this partition; requires --topic', parseWhole)
+    .option('--from-offset <offset>', 'first offset to replay', parseOffset)
+    .option('--until-offset <offset>', 'stop the replay before this offset', parseOffset)
     .action((id: string, options: ReplayOptions) =>
       wiring.local(replay, (io, json) => webhookReplay(io, json, id, options)),
     )

@@ -29,7 +29,7 @@ async function webhookVerify(io: Io, json: boolean, options: VerifyOptions): Pro
   const { signedBy, problem } = verificationOf({ headers, body }, secret, io.environment.wallMs(), tolerance)
   if (problem !== null) throw new CliError(problem)
   if (json) await io.out(`${JSON.stringify({ signedBy })}\n`)
-  else io.note(`it is good: ${signedBy} fits`)
+  else io.note(`the signature in the ${signedBy} header is valid`)
   return EXIT_OK
 }
 
@@ -57,7 +57,7 @@ function parsedObject(text: string): readonly (readonly [string, unknown])[] {
   try {
     return Object.entries(JSON.parse(text) as object)
   } catch {
-    throw new CliError('the headers begin as JSON, and are none')
+    throw new CliError('the --headers file starts with { but is not valid JSON')
   }
 }
 
@@ -76,7 +76,7 @@ function pairOf(line: string): readonly [string, string] | null {
 /** Gathers repeated headers, each as `name: value`. */
 function collectHeader(text: string, before: Readonly<Record<string, string>> = {}): Record<string, string> {
   const pair = pairOf(text)
-  if (pair === null) throw new InvalidArgumentError("it must be of the form 'name: value'.")
+  if (pair === null) throw new InvalidArgumentError("expected a header in the form 'name: value'.")
   return { ...before, [pair[0]]: pair[1] }
 }
 
@@ -84,16 +84,24 @@ function collectHeader(text: string, before: Readonly<Record<string, string>> = 
 export function webhookVerifyCommand(group: Command, wiring: Wiring): void {
   const command = group
     .command('verify')
-    .description('check whether a delivery was signed with a secret, and say why not')
+    .description('verify the signature of a received request and explain any mismatch')
     .requiredOption(
-      '--secret <text>',
-      'the secret, or the public key (whpk_…), of the webhook; repeatable',
+      '--secret <secret>',
+      'signing secret or public key (whpk_...) of the webhook; repeatable',
       collectNames,
     )
-    .option('-H, --header <name: value>', 'a header of the delivery; repeatable', collectHeader)
-    .option('--headers <file>', 'the file with its headers, a line for each or as JSON')
-    .option('--body <file>', 'the file with its body, byte by byte (default: the input)')
-    .option('--tolerance <length>', 'how old or new it may be (default: 5m)', parseLength)
+    .option('-H, --header <name: value>', 'header of the received request; repeatable', collectHeader)
+    .option('--headers <file>', 'file with the request headers, one per line or as a JSON object')
+    .option('--body <file>', 'file with the exact bytes of the request body (default: stdin)')
+    .option(
+      '--tolerance <duration>',
+      'maximum difference between the signed timestamp and the current time (default: 5m)',
+      parseLength,
+    )
     .action((options: VerifyOptions) => wiring.local(command, (io, json) => webhookVerify(io, json, options)))
-  wiring.example(command, 'millrace webhook verify --secret whsec_… --headers headers.txt --body body.json')
+  wiring.details(
+    command,
+    'Checks the webhook-signature, stripe-signature and x-hub-signature-256 headers. Exits with 1 if no signature is valid. This command does not contact a broker.',
+  )
+  wiring.example(command, 'millrace webhook verify --secret whsec_... --headers headers.txt --body body.json')
 }

@@ -39,7 +39,7 @@ describe('millrace webhook preview', () => {
   it('shows the request, and the secret that it has made for it', async () => {
     const { exitCode, out, notes } = await say(['webhook', 'preview', VALUE, '-k', '17'])
     expect(exitCode).toBe(0)
-    expect(notes).toEqual([expect.stringMatching(/^signed with a new secret: whsec_\S{44}$/)])
+    expect(notes).toEqual([expect.stringMatching(/^signed with a generated secret: whsec_\S{44}$/)])
     expect(out).toMatch(/^user-agent: Millrace\n(?:[\w-]+: .+\n)+\n\{"type": "order.paid", "id": 17\}\n$/)
     expect(out).toContain('\nwebhook-key: 17\n')
   })
@@ -48,10 +48,13 @@ describe('millrace webhook preview', () => {
     const enveloped = await say(['webhook', 'preview', 'x', '--mode', 'cloudevents_binary', '--envelope'])
     expect(enveloped).toMatchObject({
       exitCode: 2,
-      notes: [expect.stringContaining('an envelope of its own')],
+      notes: [expect.stringContaining('has its own envelope')],
     })
     const secret = await say(['webhook', 'preview', 'x', '--secret', 'hush'])
-    expect(secret).toMatchObject({ exitCode: 2, notes: [expect.stringContaining('a secret is whsec_')] })
+    expect(secret).toMatchObject({
+      exitCode: 2,
+      notes: [expect.stringContaining('invalid webhook secret: use whsec_')],
+    })
     expect(secret.notes.join()).not.toContain('hush')
   })
 })
@@ -71,7 +74,7 @@ describe('millrace webhook verify', () => {
     for (const secret of [SECRET, SECRET.slice('whsec_'.length), PAIR.publicKey, PAIR.secretKey])
       expect(await verified(delivery, secret)).toMatchObject({
         exitCode: 0,
-        notes: ['it is good: webhook-signature fits'],
+        notes: ['the signature in the webhook-signature header is valid'],
       })
     expect((await verified(delivery, OTHER)).exitCode).toBe(1)
   })
@@ -81,7 +84,9 @@ describe('millrace webhook verify', () => {
     ['stripe', 'stripe-signature'],
   ])('knows the signatures of %s', async (mode, header) => {
     const delivery = await previewed(VALUE, '--mode', mode, '--secret', 'hush')
-    expect((await verified(delivery, 'hush')).notes).toEqual([`it is good: ${header} fits`])
+    expect((await verified(delivery, 'hush')).notes).toEqual([
+      `the signature in the ${header} header is valid`,
+    ])
     expect((await verified(delivery, 'hash')).exitCode).toBe(1)
   })
 
@@ -93,19 +98,21 @@ describe('millrace webhook verify', () => {
       expect(exitCode).toBe(1)
       return notes.join()
     }
-    expect(await why(delivery, OTHER)).toContain('another secret, or body, id or time have changed')
-    expect(await why({ headers, body: `${body} ` })).toContain('another secret, or body, id or time')
-    expect(await why(delivery, SECRET, 1_700_000_360_000)).toContain(
-      'made 6m00s ago, and only 5m00s are allowed',
+    expect(await why(delivery, OTHER)).toContain('the secret is wrong, or the body, ID or timestamp changed')
+    expect(await why({ headers, body: `${body} ` })).toContain(
+      'the secret is wrong, or the body, ID or timestamp',
     )
-    expect(await why(delivery, SECRET, 1_699_999_000_000)).toContain('one of the clocks is wrong')
-    expect(await why({ headers, body: `${body}\n` })).toContain('without the newline at its end')
+    expect(await why(delivery, SECRET, 1_700_000_360_000)).toContain(
+      'it is 6m00s old and the tolerance is 5m00s',
+    )
+    expect(await why(delivery, SECRET, 1_699_999_000_000)).toContain('in the future: check the clocks')
+    expect(await why({ headers, body: `${body}\n` })).toContain('without the trailing newline')
     const compact = await previewed(JSON.stringify(JSON.parse(VALUE)), '--secret', SECRET)
-    expect(await why({ ...compact, body })).toContain('the same JSON without blanks')
-    expect(await why(delivery, 'hush')).toContain('a secret is whsec_')
-    expect(await why({ headers: {}, body })).toContain('it is not signed')
+    expect(await why({ ...compact, body })).toContain('the same JSON without whitespace')
+    expect(await why(delivery, 'hush')).toContain('invalid webhook secret: use whsec_')
+    expect(await why({ headers: {}, body })).toContain('the request is not signed')
     const { 'webhook-id': _, ...nameless } = headers
-    expect(await why({ headers: nameless, body })).toContain('no webhook-id')
+    expect(await why({ headers: nameless, body })).toContain('the webhook-id header is missing')
     expect(await why({ headers: { ...headers, 'webhook-timestamp': 'now' }, body })).toContain(
       'webhook-timestamp',
     )
@@ -128,7 +135,7 @@ describe('millrace webhook verify', () => {
       exitCode: 0,
       out: '{"signedBy":"webhook-signature"}\n',
     })
-    expect((await say(words)).notes.join()).toContain('no webhook-id')
+    expect((await say(words)).notes.join()).toContain('the webhook-id header is missing')
     expect((await say([...words, '--body', join(directory, 'none')])).notes.join()).toContain('cannot read')
   })
 })
@@ -138,7 +145,7 @@ async function listening(...words: readonly string[]) {
   const io = new FakeIo(new ManualEnvironment())
   const exitCode = run(['webhook', 'listen', '--port', '0', ...words], io)
   await until(() => io.notes.length > 0)
-  const url = io.notes[0]!.replace('listening at ', '')
+  const url = io.notes[0]!.replace('listening on ', '')
   const post = async ({ headers, body }: Previewed): Promise<number> =>
     (await fetch(url, { method: 'POST', headers, body })).status
   return { io, exitCode, url, post }
@@ -155,14 +162,14 @@ describe('millrace webhook listen', () => {
     expect(await exitCode).toBe(0)
     const at = '2023-11-14T22:13:20.000Z'
     expect(io.outText.split('\n')).toEqual([
-      `${at}  200  evt_1  order.paid, 32 bytes, signed (webhook-signature)`,
-      `${at}  200  evt_1  order.paid, 32 bytes, came again (2), signed (webhook-signature)`,
+      `${at}  200  evt_1  order.paid, 32 bytes, verified (webhook-signature)`,
+      `${at}  200  evt_1  order.paid, 32 bytes, duplicate (received 2 times), verified (webhook-signature)`,
       expect.stringContaining(
-        `${at}  401  evt_1  \\x1b[31m, 21 bytes, came again (3), REFUSED: no signature fits`,
+        `${at}  401  evt_1  \\x1b[31m, 21 bytes, duplicate (received 3 times), REJECTED: the signature does not match`,
       ),
       '',
     ])
-    expect(io.notes.at(-1)).toBe('3 deliveries, 2 of an id that had come before, 1 refused')
+    expect(io.notes.at(-1)).toBe('3 deliveries, 2 with a duplicate ID, 1 rejected')
   })
 
   it('answers as it is told to, and in its time', async () => {
@@ -177,8 +184,8 @@ describe('millrace webhook listen', () => {
     await exitCode
     expect(io.outText).toContain('  503  -  1 byte\n')
     expect(io.notes.slice(1)).toEqual([
-      'without --secret nothing is checked',
-      '1 delivery, 1 answered with an error',
+      'signatures are not verified; pass --secret to verify them',
+      '1 delivery, 1 given an error response',
     ])
     const failing = await listening('--fail-rate', '1')
     expect(await failing.post({ headers: {}, body: 'x' })).toBe(500)
@@ -214,7 +221,7 @@ describe('millrace webhook listen', () => {
     const second = await say(['webhook', 'listen', '--port', new URL(url).port])
     expect(second).toMatchObject({
       exitCode: 1,
-      notes: [expect.stringContaining('--port takes another port')],
+      notes: [expect.stringContaining('choose another port with --port')],
     })
     io.interrupt()
     await exitCode

@@ -11,7 +11,9 @@ import { webhookVerifyCommand } from './webhook-verify.ts'
 
 /** The `webhook` group of commands. */
 export function webhookCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('webhook').description('webhooks: records that are sent to a URL')
+  const group = program
+    .command('webhook')
+    .description('manage webhooks that deliver records to HTTP endpoints')
   const command = (words: string): Command => withHttpOption(group.command(words))
   const change = (words: string): Command => withLockOptions(command(words))
   webhookAddCommand(change('add <name> [url]'), wiring)

@@ -15,15 +15,15 @@ afterAll(() => rig.stop())
 const say = (words: string) => sayTo(rig.broker.port, `webhook ${words} --http ${rig.broker.httpUrl}`)
 
 it('webhooks are added, shown, paused, resumed and deleted', async () => {
-  expect((await say('list')).notes).toEqual(['no webhooks'])
+  expect((await say('list')).notes).toEqual(['no webhooks found'])
   const url = `${rig.receiver.url}/shop`
   const added = await say(`add shop ${url} --topic orders --rate 100/1s --header X-Shop=1`)
-  expect(added.notes[0]).toBe(`added shop: orders to ${url}`)
+  expect(added.notes[0]).toBe(`created webhook shop: delivers orders to ${url}`)
   expect(added.notes.join(' ')).toContain('not shown again')
   expect(added.lines).toEqual([expect.stringMatching(/^whsec_/)])
   const filter = '--match region=eu --match region=us --event-type order.* --ordering key'
   const changed = await say(`add shop ${url} --topic orders ${filter} --retry long --from-beginning`)
-  expect(changed).toMatchObject({ notes: [`set shop: orders to ${url}`], lines: [] })
+  expect(changed).toMatchObject({ notes: [`updated webhook shop: delivers orders to ${url}`], lines: [] })
   expect(jsonOf(await say('describe shop --json'))).toMatchObject([
     {
       id: 'shop',
@@ -37,13 +37,13 @@ it('webhooks are added, shown, paused, resumed and deleted', async () => {
     },
   ])
   expect((await say('describe shop')).lines).toContain(`  url ${url}`)
-  expect((await say('pause shop')).notes).toEqual(['paused shop'])
+  expect((await say('pause shop')).notes).toEqual(['paused webhook shop'])
   expect((await say('list')).lines[1]).toMatch(/^shop +orders +http\S+ +paused/)
-  expect((await say('resume shop')).notes).toEqual(['resumed shop'])
-  expect((await say('delete shop')).notes).toEqual(['deleted shop'])
+  expect((await say('resume shop')).notes).toEqual(['resumed webhook shop'])
+  expect((await say('delete shop')).notes).toEqual(['deleted webhook shop'])
   expect(await say('delete shop')).toMatchObject({
     exitCode: 3,
-    notes: ['error: there is no webhook of this name'],
+    notes: ['error: no webhook with this name exists'],
   })
 })
 
@@ -60,7 +60,9 @@ it('a file has the whole webhook, and options count before it', async () => {
     { secrets: [{ until: null }, {}] },
   ])
   const rotated = await say('rotate file')
-  expect(rotated.notes[0]).toMatch(/^file has a new secret; the former one signs too until \d{4}-/)
+  expect(rotated.notes[0]).toMatch(
+    /^rotated the secret of webhook file; requests are also signed with the previous secret until \d{4}-/,
+  )
   expect(secrets).toHaveLength(1)
   const { lines } = await say('rotate file --secret whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw')
   expect(lines).toEqual([])
@@ -71,31 +73,33 @@ it('examples are sent, and records again; attempts tell of these', async () => {
   rig.receiver.answer = () => ({ status: 201, body: 'thanks' })
   expect(await say('test sent')).toMatchObject({
     exitCode: 0,
-    notes: [expect.stringMatching(/^delivered in \S+: the answer is 201$/)],
+    notes: [expect.stringMatching(/^delivered in \S+: the receiver responded with HTTP 201$/)],
     lines: ['thanks'],
   })
   rig.receiver.answer = () => ({ status: 500 })
   expect(await say('test sent --body x')).toMatchObject({
     exitCode: 1,
-    notes: [expect.stringMatching(/^failed in \S+: the answer is 500$/)],
+    notes: [expect.stringMatching(/^failed in \S+: the receiver responded with HTTP 500$/)],
   })
   rig.receiver.answer = () => ({})
   const offset = await rig.produce('orders', 'a', 'b')
   const [last] = await rig.attempts('sent', 2)
   const { lines } = await say('attempts sent --since 1h --state delivered')
-  expect(lines[0]).toMatch(/^TIME +MESSAGE +FROM +ATTEMPT +STATE +ANSWER +TOOK$/)
+  expect(lines[0]).toMatch(/^TIME +MESSAGE +SOURCE +ATTEMPT +STATE +RESPONSE +DURATION$/)
   expect(lines.slice(1).join('\n')).toContain(`orders/0@${offset}`)
   expect((await say('attempts sent --count 1')).lines).toHaveLength(2)
   expect((await say('replay sent --since 1h')).notes).toEqual([
-    `sending again what sent wants of ${offset + 2} records`,
+    `replaying up to ${offset + 2} records to webhook sent; its filters still apply`,
   ])
-  expect((await say(`replay sent --message ${last!.message}`)).notes).toEqual(['sending 1 again'])
-  expect((await say('replay sent --failed')).notes).toEqual(['there is nothing to send again'])
+  expect((await say(`replay sent --message ${last!.message}`)).notes).toEqual([
+    'replaying 1 record to webhook sent',
+  ])
+  expect((await say('replay sent --failed')).notes).toEqual(['no records to replay'])
 })
 
 it('whoever names a topic that is not there is told so, and gets its records when it is', async () => {
   const { notes } = await say(`add early ${rig.receiver.url}/early --topic orders --topic oders`)
-  expect(notes[1]).toBe('there is no topic oders yet: what is written to it is sent once it is there')
+  expect(notes[1]).toBe('topic oders does not exist yet; delivery starts when it is created')
   const { lines } = await say('describe early')
   expect(lines).toContain('  topics orders, oders')
   expect(lines).toContain('  missing_topics oders')
@@ -107,21 +111,23 @@ it('a test says why it has failed, in words', async () => {
   await say(`add nobody http://127.0.0.1:${port}/ --topic orders`)
   expect(await say('test nobody')).toMatchObject({
     exitCode: 1,
-    notes: [expect.stringMatching(/^failed in \S+: nothing listens there \(connection_refused\)$/)],
+    notes: [
+      expect.stringMatching(/^failed in \S+: the receiver refused the connection \(connection_refused\)$/),
+    ],
   })
 })
 
 it.each([
-  ['add x --topic orders', 'say where records are sent'],
-  ['add x http://127.0.0.1:1/', 'say which records are sent, by --topic'],
-  ['add x http://127.0.0.1:1/ --topic orders --rate 100', 'it must be a number and a length'],
+  ['add x --topic orders', 'missing webhook URL'],
+  ['add x http://127.0.0.1:1/', 'missing source topic for the webhook: pass --topic'],
+  ['add x http://127.0.0.1:1/ --topic orders --rate 100', 'expected a request count and a duration'],
   ['add x --file /nosuch', 'cannot read /nosuch'],
-  ['attempts x --since 5', '--since takes a duration back from now'],
-  ['replay x --failed', 'there is no webhook of this name'],
-  ['replay x --topic orders', 'by --since, --from-offset, --failed or --message'],
-  ['replay x --from-offset 7', 'name it by --topic and --partition'],
-  ['add x ftp://shop.example --topic orders', 'the URL has to begin with https://'],
-  ['add x shop.example --topic orders', 'this is no URL'],
+  ['attempts x --since 5', 'invalid --since value'],
+  ['replay x --failed', 'no webhook with this name exists'],
+  ['replay x --topic orders', 'pass --since, --from-offset, --failed or --message'],
+  ['replay x --from-offset 7', 'require --topic and --partition'],
+  ['add x ftp://shop.example --topic orders', 'the webhook URL must start with https://'],
+  ['add x shop.example --topic orders', 'invalid webhook URL'],
 ])('%s is refused with what to do', async (words, detail) => {
   const { exitCode, notes } = await say(words)
   expect(exitCode).toBeGreaterThan(0)

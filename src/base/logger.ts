@@ -1,6 +1,6 @@
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 
-/** The broker's log of events: one line an event, facts as fields. */
+/** A structured logger. Each call logs one event, as a message with optional fields. */
 export interface Logger {
   debug(message: string, fields?: LogFields): void
   info(message: string, fields?: LogFields): void
@@ -10,10 +10,10 @@ export interface Logger {
 
 export type LogFields = Readonly<Record<string, string | number | boolean | null | undefined>>
 
-/** A logger of pino's kind, which takes the fields first. */
+/** A pino-style logger, whose methods take the fields before the message. */
 type PinoLike = { readonly [Level in LogLevel]: (fields: object, message: string) => void }
 
-/** A logger that writes to one of pino's. Fields that are undefined are left out there. */
+/** Adapts a pino logger to the `Logger` interface. */
 export function pinoLogger(target: PinoLike): Logger {
   return {
     debug: (message, fields = {}) => target.debug(fields, message),
@@ -23,7 +23,7 @@ export function pinoLogger(target: PinoLike): Logger {
   }
 }
 
-/** A logger that writes nothing. */
+/** A logger that discards all messages. */
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
 /** The fields of a log line about an error that nobody foresaw. */

@@ -1,8 +1,8 @@
 import type { ConnectionOptions } from 'node:tls'
 
 /**
- * Options of TLS, which are Node's: `ca` (PEM) instead of the authorities that Node knows, `cert` and `key` of the client with its
- * `passphrase`, or both as `pfx`. The name of the broker is checked unless `checkServerIdentity` does something else.
+ * Node.js TLS options. `ca` (PEM) replaces the default trusted CAs. For a client certificate, set `cert` and
+ * `key`, or `pfx`. The broker's host name is verified unless you override `checkServerIdentity`.
  */
 export type TlsOptions = Pick<
   ConnectionOptions,
@@ -19,27 +19,27 @@ export type TlsOptions = Pick<
   | 'servername'
 >
 
-/** A user with its password. */
+/** SASL authentication with a username and password. */
 export interface PasswordLogin {
-  /** `plain` sends the password, so it needs TLS; the others show that they know it. */
+  /** The SASL mechanism. `plain` sends the password itself, so use it only with TLS. */
   readonly mechanism: 'plain' | 'scram-sha-256' | 'scram-sha-512'
   readonly username: string
   readonly password: string
-  /** The user is the id of a delegation token, and the password its HMAC in base64 (KIP-48). */
+  /** Set for a delegation token (KIP-48): `username` is the token ID, and `password` its base64 HMAC. */
   readonly isToken?: boolean
 }
 
-/** A token of somebody whom the broker trusts (RFC 7628). */
+/** SASL/OAUTHBEARER authentication (RFC 7628). */
 export interface TokenLogin {
   readonly mechanism: 'oauthbearer'
-  /** Asked before each login, also one that renews another. */
+  /** Returns the bearer token. Called before each authentication and re-authentication. */
   readonly oauthBearerProvider: () => Promise<{ readonly value: string }>
 }
 
-/** The way to log in (SASL). */
+/** SASL authentication options. */
 export type SaslOptions = PasswordLogin | TokenLogin
 
-/** The options by which client and broker can be sure of each other, in the words of kafkajs. */
+/** TLS and SASL options, in the same format as kafkajs. */
 export interface ClientSecurity {
   readonly ssl?: boolean | TlsOptions
   readonly sasl?: SaslOptions

@@ -1,4 +1,4 @@
-/** A named value beside a record's own. Names may repeat. */
+/** A record header. A record can have several headers with the same key. */
 export interface RecordHeader {
   readonly key: string
   readonly value: Buffer | null
@@ -24,7 +24,7 @@ export interface Receipt {
   readonly timestampMs: number
 }
 
-/** A record that was read. Its bytes are slices of the batch that it came in and stay valid. */
+/** A record read from a topic. Its buffers are views into the fetched batch and remain valid. */
 export interface ConsumedRecord {
   readonly topic: string
   readonly partition: number

@@ -1,4 +1,4 @@
-/** The wanted shape of a topic. What is left out is the broker's default. */
+/** A topic to create. Omitted fields use the broker's defaults. */
 export interface TopicSpecification {
   readonly name: string
   readonly partitions?: number

@@ -5,7 +5,7 @@ import { silentLogger } from '../base/logger.ts'
 import { Cluster } from '../client/cluster.ts'
 import { addPartitions } from '../client/partition-admin.ts'
 import type { DecodedRecord } from '../protocol/records.ts'
-import { Consumer, type ConsumerOptions, type OpenClient } from './consumer.ts'
+import { type ClientFactory, Consumer, type ConsumerOptions } from './consumer.ts'
 import { redrivenRecord } from './dead-letter.ts'
 import type { Handler } from './handler.ts'
 import { OwnClient } from './own-client.ts'
@@ -134,7 +134,7 @@ it('a dead letter that is written back comes to its group again, as it was, also
 it('a record is not lost where the consumer dies before it hears that the record waits: it is handled again, twice at most', async () => {
   const brokers = `127.0.0.1:${rig.broker.port}`
   let isWritten = false
-  const dying: OpenClient = async (environment, logger) => {
+  const dying: ClientFactory = async (environment, logger) => {
     const client = await OwnClient.open({ brokers }, environment, logger)
     return {
       partitionCount: (topic) => client.partitionCount(topic),

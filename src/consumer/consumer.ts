@@ -10,43 +10,47 @@ import type { Kafkajs } from './kafkajs.ts'
 import { KafkajsClient } from './kafkajs-client.ts'
 import { OwnClient } from './own-client.ts'
 import { reasonOf, retriedRecord } from './retried-record.ts'
-import { type Duration, type GrowingDelays, retryDelays } from './retry-delays.ts'
+import { type Duration, type ExponentialBackoff, retryDelays } from './retry-delays.ts'
 
 export type { ClientSecurity, PasswordLogin, SaslOptions, TokenLogin } from '../client/client-security.ts'
 export type { ConsumedRecord, RecordHeader } from '../client/record.ts'
 export type { Attempt, Handler } from './handler.ts'
-export type { Duration, GrowingDelays } from './retry-delays.ts'
+export type { Duration, ExponentialBackoff } from './retry-delays.ts'
 
-/** Options of a consumer. `ssl` and `sasl` are for brokers that are named by their addresses. */
+/** Options for `Consumer.start`. `ssl` and `sasl` apply only if `brokers` is a string. */
 export interface ConsumerOptions extends ClientSecurity {
-  /** `HOST:PORT`, or several with commas; or `fromKafkajs(kafka)`. */
-  readonly brokers: string | OpenClient
+  /** A comma-separated list of `HOST:PORT` addresses, or the result of `fromKafkajs(kafka)`. */
+  readonly brokers: string | ClientFactory
+  /** The consumer group ID. */
   readonly group: string
+  /** The topics to consume. A group with no committed offsets starts at the beginning. */
   readonly topics: readonly string[]
-  /** Called for each record. One that throws, or rejects, is called again for it. */
+  /** Called for each record. If it throws or rejects, the record is retried. */
   readonly handler: Handler
-  /** The delays before the retries; 1 s, 5 s and 30 s if not said. */
-  readonly retries?: readonly Duration[] | GrowingDelays
+  /** The delay before each retry, or an exponential backoff. Default: `['1s', '5s', '30s']`. */
+  readonly retries?: readonly Duration[] | ExponentialBackoff
   /**
-   * `none` (if not said): a record that failed waits at the broker, and others go on. `key`: those of its key wait behind it, and with them
-   * the partition, sooner or later.
+   * The processing order.
+   *
+   * - `'none'` (default): a failed record waits in a delay topic while later records continue.
+   * - `'key'`: later records with the same key wait for the failed record, which can block the partition.
    */
   readonly order?: 'none' | 'key'
-  /** How many records are handled at a time; 1 if not said. */
+  /** The maximum number of records handled at the same time. Default: 1. */
   readonly concurrency?: number
-  /** `GROUP.retry` if not said. */
+  /** The topic that retried and redriven records are read from. Default: `<group>.retry`. */
   readonly retryTopic?: string
-  /** `GROUP.dlq` if not said. */
+  /** The topic for records whose last attempt failed. Default: `<group>.dlq`. */
   readonly deadLetterTopic?: string
-  /** Is told of each failure; if none is given, nothing is said. */
+  /** Receives a log message for each failure. Default: no logging. */
   readonly logger?: Logger
 }
 
-/** The way to a client of Kafka that is not the one built in. */
-export type OpenClient = (environment: Environment, logger: Logger) => Promise<GroupClient>
+/** Opens a Kafka client to use instead of the built-in one. See `fromKafkajs`. */
+export type ClientFactory = (environment: Environment, logger: Logger) => Promise<GroupClient>
 
-/** Has a consumer read and write by a `Kafka` of kafkajs: with its brokers, authentication and encryption. */
-export function fromKafkajs(kafka: Kafkajs): OpenClient {
+/** Makes a consumer use your kafkajs client, with its brokers, TLS and SASL settings. */
+export function fromKafkajs(kafka: Kafkajs): ClientFactory {
   return (environment, logger) => KafkajsClient.open(kafka, environment, logger)
 }
 
@@ -55,8 +59,9 @@ const RETRIES_DEFAULT: readonly Duration[] = ['1s', '5s', '30s']
 const ROOMY = { 'max.message.bytes': String(16 * 1024 * 1024) }
 
 /**
- * A consumer in a group that tries again what fails, and keeps what fails for good in a dead-letter topic. What a record needs is done at
- * least once: its offset is committed when it was handled, or is on the disk in one of these topics. See docs/guides/dead-letters.md.
+ * A group consumer with retries and a dead-letter topic. Each record is handled at least once: its offset is
+ * committed only after the handler succeeds, or the record is stored in the delay topic or dead-letter
+ * topic. See docs/guides/dead-letters.md.
  */
 export class Consumer {
   readonly #client: GroupClient
@@ -68,7 +73,10 @@ export class Consumer {
     this.#release = release
   }
 
-  /** Resolves when the consumer has its topics and begins to read. Rejects where one of `topics` is not there, or no broker answers. */
+  /**
+   * Creates the retry, delay and dead-letter topics if needed, and starts consuming. Rejects if one of
+   * `topics` does not exist or no broker is reachable.
+   */
   static async start(
     options: ConsumerOptions,
     environment: Environment = systemEnvironment,
@@ -83,7 +91,7 @@ export class Consumer {
       logger = silentLogger,
     } = options
     if (!Number.isSafeInteger(concurrency) || concurrency < 1)
-      throw new RefusedError('concurrency is a whole number of at least 1')
+      throw new RefusedError(`consumer concurrency must be an integer of at least 1; got ${concurrency}`)
     const delays = retryDelays(options.retries ?? RETRIES_DEFAULT)
     // Else a program that does nothing else would end, as if all were well, where its brokers are away for a moment.
     const release = holdProcess()
@@ -118,13 +126,16 @@ export class Consumer {
     }
   }
 
-  /** Ends the handlers, which have 10 s for it, commits, and leaves the group. Rejects when no broker could be told for 30 s. */
+  /**
+   * Waits up to 10 seconds for running handlers, commits offsets and leaves the group. Rejects if no broker
+   * is reachable for 30 seconds.
+   */
   close(): Promise<void> {
     this.#closing ??= this.#client.close().finally(this.#release)
     return this.#closing
   }
 
-  /** `await using consumer = await Consumer.start(…)`, where Node has it. */
+  /** Closes the consumer at the end of an `await using` block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
   }

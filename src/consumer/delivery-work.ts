@@ -135,7 +135,10 @@ export class DeliveryWork {
       await refuge.retryLater(failed, error, delayMs)
     } catch (refusal) {
       if (!isHopeless(causeOf(refusal))) throw refusal
-      logger.error('a record cannot wait for its retry, and is a dead letter', faultFields(refusal))
+      logger.error(
+        'failed to write a record to the delay topic for a retry; sending it to the dead-letter topic',
+        faultFields(refusal),
+      )
       await refuge.bury(failed, error)
     }
   }
@@ -143,8 +146,12 @@ export class DeliveryWork {
   #tell({ record, attempts }: FoundRecord, error: unknown, delayMs: number | null): void {
     const { topic, partition, offset } = record
     const fields = { topic, partition, offset, attempts, ...faultFields(error) }
-    if (delayMs === null) this.#ways.logger.error('a record is a dead letter', fields)
-    else this.#ways.logger.warn('a record failed and is tried again', { ...fields, delayMs })
+    if (delayMs === null)
+      this.#ways.logger.error(
+        'record handler failed and will not be retried; sending the record to the dead-letter topic',
+        fields,
+      )
+    else this.#ways.logger.warn('record handler failed; the record will be retried', { ...fields, delayMs })
   }
 
   /** Tries to write until that succeeds. Resolves to whether it did before the delivery ended. */
@@ -155,7 +162,10 @@ export class DeliveryWork {
         await write()
         return true
       } catch (error) {
-        logger.error('a record that failed cannot be written yet', faultFields(error))
+        logger.error(
+          'failed to write a failed record to the delay topic or dead-letter topic; retrying the write',
+          faultFields(error),
+        )
         if (ending.aborted) return false
         const pauseMs = backoff(RETRY_POLICY, tries, environment.random())
         await activity.wait(firedOrPassed(environment, pauseMs, ending))
@@ -238,7 +248,10 @@ function tellable(error: unknown): unknown {
   if (error === null || typeof error !== 'object') return error
   const message = 'message' in error ? error.message : error
   if (error instanceof Error && typeof message === 'string') return error
-  const text = typeof message === 'string' ? message : (jsonText(message) ?? 'an error without a message')
+  const text =
+    typeof message === 'string'
+      ? message
+      : (jsonText(message) ?? 'the handler threw an error with no message')
   return Object.assign(new Error(text), { ...error, message: text })
 }
 

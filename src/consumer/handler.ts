@@ -1,12 +1,18 @@
 import type { ConsumedRecord } from '../client/record.ts'
 
-/** The circumstances of a handler's call. */
+/** Information about one call of a handler. */
 export interface Attempt {
-  /** 1 for the first time. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number
-  /** Fires when the result counts no longer: the record is handled again, by whoever gets it then. */
+  /**
+   * Aborted when the result of this call will be ignored, after a rebalance or shutdown. The next owner of
+   * the partition handles the record again.
+   */
   readonly signal: AbortSignal
 }
 
-/** The function that does what a record asks for. What it throws, or rejects with, makes the record come again. */
+/**
+ * Processes one record. If it throws or rejects, the record is retried. An error with `retriable: false`
+ * sends the record straight to the dead-letter topic.
+ */
 export type Handler = (record: ConsumedRecord, attempt: Attempt) => unknown

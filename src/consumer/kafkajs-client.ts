@@ -75,7 +75,10 @@ export class KafkajsClient implements GroupClient {
     const consumer = this.#kafka.consumer({ groupId: group, maxWaitTimeInMs: FETCH_WAIT_MS })
     this.#consumer = consumer
     consumer.on('consumer.crash', ({ payload: { error, restart } }) =>
-      this.#logger.error(restart ? 'kafkajs starts anew' : 'kafkajs has given up', faultFields(error)),
+      this.#logger.error(
+        restart ? 'kafkajs consumer crashed; restarting it' : 'kafkajs consumer crashed and will not restart',
+        faultFields(error),
+      ),
     )
     // What only waits does not keep kafkajs from joining again: others may have its partition now.
     consumer.on('consumer.group_join', () => {

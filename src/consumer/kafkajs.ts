@@ -50,7 +50,7 @@ interface KafkajsChoice {
   readonly partitionMetadata: readonly unknown[]
 }
 
-/** A `Kafka` of kafkajs. */
+/** The subset of the kafkajs `Kafka` class that the consumer uses. */
 export interface Kafkajs {
   consumer(config: { groupId: string; maxWaitTimeInMs: number }): KafkajsConsumer
   producer(config: {

@@ -50,7 +50,10 @@ export class OwnClient implements GroupClient {
     logger: Logger,
   ): Promise<OwnClient> {
     const bootstrap = parseBootstrap(brokers, KAFKA_PORT)
-    if (bootstrap === null) throw new RefusedError(`'${brokers}' is no address of brokers: give HOST:PORT`)
+    if (bootstrap === null)
+      throw new RefusedError(
+        `invalid broker address '${brokers}': use HOST:PORT, with commas between several brokers`,
+      )
     return new OwnClient(await Cluster.open({ bootstrap, environment, ...security }), logger)
   }
 
@@ -118,7 +121,7 @@ export class OwnClient implements GroupClient {
       } catch (error) {
         if (!(error instanceof ClientError)) throw error
         if (this.#isClosed) return
-        this.#logger.warn('cannot read, and tries again', faultFields(error))
+        this.#logger.warn('consumer failed to read records; retrying', faultFields(error))
         await delay(environment, PAUSE_MS)
       }
   }

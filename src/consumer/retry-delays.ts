@@ -1,20 +1,20 @@
 import { RefusedError } from '../client/client-error.ts'
 import { deliverAfterMs } from '../protocol/delivery.ts'
 
-/** A length of time: ms, or a text such as `500ms`, `30s`, `5m`, `PT30S`. */
+/** A number of milliseconds, or a string such as `500ms`, `30s`, `5m` or `PT30S`. */
 export type Duration = number | string
 
-/** Delays that grow from retry to retry. */
-export interface GrowingDelays {
-  /** The first delay. */
+/** Retry delays that grow exponentially. */
+export interface ExponentialBackoff {
+  /** The delay before the first retry. */
   readonly base: Duration
-  /** How much longer each is than the one before; 2 if not said. */
+  /** The multiplier from one delay to the next. Default: 2. */
   readonly factor?: number
-  /** The longest. */
+  /** The maximum delay. Default: no limit. */
   readonly max?: Duration
-  /** How often the handler is called at most, the first time included. */
+  /** The maximum number of handler calls per record, including the first. */
   readonly attempts: number
-  /** The share of a delay, from 0 to 1, that chance may take off it. */
+  /** The largest fraction, from 0 to 1, by which a delay is randomly shortened. Default: 0. */
   readonly jitter?: number
 }
 
@@ -22,7 +22,7 @@ export interface GrowingDelays {
 export type RetryDelays = (failures: number, chance: number) => number | null
 
 /** Parses the retries of a consumer. Throws RefusedError. */
-export function retryDelays(retries: readonly Duration[] | GrowingDelays): RetryDelays {
+export function retryDelays(retries: readonly Duration[] | ExponentialBackoff): RetryDelays {
   if (isList(retries)) {
     const delays = retries.map(durationMs)
     return (failures) => delays[failures - 1] ?? null
@@ -32,7 +32,7 @@ export function retryDelays(retries: readonly Duration[] | GrowingDelays): Retry
   const delayMsMax = retries.max === undefined ? Number.POSITIVE_INFINITY : durationMs(retries.max)
   if (!Number.isSafeInteger(attempts) || attempts < 1 || !(factor >= 1) || !(jitter >= 0 && jitter <= 1))
     throw new RefusedError(
-      'retries need attempts of at least 1, a factor of at least 1 and a jitter from 0 to 1',
+      'invalid retries option: attempts must be an integer of at least 1, factor at least 1, and jitter between 0 and 1',
     )
   return (failures, chance) =>
     failures < attempts
@@ -40,12 +40,15 @@ export function retryDelays(retries: readonly Duration[] | GrowingDelays): Retry
       : null
 }
 
-function isList(retries: readonly Duration[] | GrowingDelays): retries is readonly Duration[] {
+function isList(retries: readonly Duration[] | ExponentialBackoff): retries is readonly Duration[] {
   return Array.isArray(retries)
 }
 
 function durationMs(duration: Duration): number {
   const ms = deliverAfterMs(String(duration))
-  if (ms === null) throw new RefusedError(`'${duration}' is no length of time: give ms, or 30s, 5m, 1h`)
+  if (ms === null)
+    throw new RefusedError(
+      `invalid retry delay '${duration}': use a number of milliseconds or a duration such as 30s, 5m or 1h`,
+    )
   return ms
 }

@@ -129,10 +129,14 @@ it('whoever may not reach a URL is told how to change that, by what the URL says
     rules(allowed, [9092]).problemOf({ isTls: false, port, host })
   for (const host of ['127.0.0.1', '127.9.9.9', '::1', 'localhost', 'api.localhost.'])
     expect(tell(host), host).toMatch(/start the broker with --set egress.allowed.networks=127.0.0.0\/8$/)
-  expect(tell('10.1.2.3')).toMatch(/have them go to 10.1.2.3 too.*=10.1.2.3$/)
-  expect(tell('inside.example')).toMatch(/have them go to inside.example too.*=NETWORK$/)
+  expect(tell('10.1.2.3')).toMatch(/To allow 10.1.2.3,.*=10.1.2.3$/)
+  expect(tell('inside.example')).toMatch(/To allow inside.example,.*=<cidr>$/)
   for (const allowed of [[], ['0.0.0.0/0']])
-    expect(tell('169.254.169.254', allowed)).toBe('nothing is ever sent to 169.254.169.254')
-  expect(tell('127.0.0.1', ['127.0.0.0/8'], 9092)).toContain('the broker itself listens at port 9092')
+    expect(tell('169.254.169.254', allowed)).toBe(
+      'webhook URL blocked: 169.254.169.254 is a cloud metadata, link-local or reserved address, which no setting can allow (SSRF protection)',
+    )
+  expect(tell('127.0.0.1', ['127.0.0.0/8'], 9092)).toContain(
+    "port 9092 on 127.0.0.1 is one of this broker's own listeners",
+  )
   expect(tell('127.0.0.1', [], 9092)).toBe(tell('127.0.0.1'))
 })

@@ -112,11 +112,12 @@ export class AddressRules {
   problemOf({ host, port }: Service & { readonly host: string }): string {
     const written = LOCALHOST.test(host) ? LOOPBACK_IPV4 : ipAddressOf(host)
     const address = written !== null && LOOPBACK_IPV6.has(written) ? LOOPBACK_IPV4 : written
-    if (address !== null && isIn(address, NEVER)) return `nothing is ever sent to ${host}`
+    if (address !== null && isIn(address, NEVER))
+      return `webhook URL blocked: ${host} is a cloud metadata, link-local or reserved address, which no setting can allow (SSRF protection)`
     if (address !== null && isIn(address, this.#allowed) && this.#isOwn(port, address))
-      return `the broker itself listens at port ${port} of ${host}, and sends nothing to itself`
-    const network = address === null ? 'NETWORK' : isIn(address, LOOPBACK) ? '127.0.0.0/8' : host
-    return `requests go by https to port 443 of public addresses: to have them go to ${host} too, start the broker with --set egress.allowed.networks=${network}`
+      return `webhook URL blocked: port ${port} on ${host} is one of this broker's own listeners (SSRF protection)`
+    const network = address === null ? '<cidr>' : isIn(address, LOOPBACK) ? '127.0.0.0/8' : host
+    return `webhook URL blocked: only HTTPS on port 443 to public addresses is allowed (SSRF protection). To allow ${host}, start the broker with --set egress.allowed.networks=${network}`
   }
 
   #isOpen(service: Service, written: IpAddress): boolean {

@@ -13,6 +13,6 @@ it('a name with letters beyond ASCII is understood however often it is asked for
 it.each(['http://./', 'https://127.0.0.1../', 'https://a..example/'])(
   '%s has no host that can be found',
   (url) => {
-    expect(destinationOf(url)).toMatch(/^this is no URL/)
+    expect(destinationOf(url)).toMatch(/^invalid webhook URL/)
   },
 )

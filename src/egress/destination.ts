@@ -17,15 +17,18 @@ const PORTS = { 'http:': 80, 'https:': 443 } as const
 
 /** Reads a URL that a user has given. A string: why it is of no use, in words for that user. */
 export function destinationOf(text: string): Destination | string {
-  if (text.length > URL_CHARACTERS_MAX) return `the URL is longer than ${URL_CHARACTERS_MAX} characters`
+  if (text.length > URL_CHARACTERS_MAX)
+    return `the webhook URL is longer than the limit of ${URL_CHARACTERS_MAX} characters`
   // As browsers read it: numbers of any form are addresses, and names are in ASCII.
   const url = urlOf(text)
   if (url === null || EMPTY_PART.test(url.hostname))
-    return 'this is no URL: one is such as https://shop.example/hook'
+    return 'invalid webhook URL: use an absolute URL such as https://shop.example/hook'
   const { protocol } = url
-  if (protocol !== 'https:' && protocol !== 'http:') return 'the URL has to begin with https://, or http://'
-  if (url.username !== '' || url.password !== '') return 'the URL must hold no user name and no password'
-  if (url.hash !== '') return 'the URL must hold no #, since what follows is never sent'
+  if (protocol !== 'https:' && protocol !== 'http:')
+    return 'the webhook URL must start with https:// or http://'
+  if (url.username !== '' || url.password !== '')
+    return 'the webhook URL must not contain a username or password: send credentials in a header instead'
+  if (url.hash !== '') return 'the webhook URL must not contain a #fragment'
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1')
   return {
     // A name is the same with a dot at its end, but not in certificates.

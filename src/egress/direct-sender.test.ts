@@ -105,7 +105,9 @@ it('whoever is blocked is told the same, whether or not somebody listens there',
 
 it('names without an address, and name servers that are away, are told apart where a URL is given', async () => {
   const rig = rigWith({ 'none.example': [], 'unknown.example': null })
-  expect(await rig.sender.problemOf('https://none.example/')).toBe('none.example has no address')
+  expect(await rig.sender.problemOf('https://none.example/')).toBe(
+    'the webhook host none.example does not resolve to an IP address',
+  )
   expect(await rig.sender.problemOf('https://unknown.example/')).toBeNull()
   for (const host of ['none.example', 'unknown.example'])
     expect(await rig.outcome(`https://${host}/`)).toBe('dns_error')

@@ -85,7 +85,8 @@ export class DirectSender implements HttpSender {
     const addresses = await this.#names.addressesOf(destination.host)
     // Name servers that can't be asked now may know it later.
     if (addresses === null) return null
-    if (addresses.length === 0) return `${destination.host} has no address`
+    if (addresses.length === 0)
+      return `the webhook host ${destination.host} does not resolve to an IP address`
     return this.#rules.mayReach(destination, addresses) ? null : this.#rules.problemOf(destination)
   }
 

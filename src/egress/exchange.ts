@@ -68,7 +68,7 @@ export class Exchange implements Dispatcher.DispatchHandler, PendingRequest {
 
   onRequestStart(controller: Dispatcher.DispatchController): void {
     // Nothing was sent yet. An abort would close a connection that others can use, and a throw does not.
-    if (this.isOver) throw new Error('the request has waited too long for a connection')
+    if (this.isOver) throw new Error('the webhook request timed out while waiting for a connection')
     this.#controller = controller
   }
 
@@ -79,7 +79,8 @@ export class Exchange implements Dispatcher.DispatchHandler, PendingRequest {
   ): void {
     if (status < FINAL_STATUS_MIN) {
       this.#newsCount++
-      if (this.#newsCount > NEWS_MAX) controller.abort(new Error('there is no end of news about the request'))
+      if (this.#newsCount > NEWS_MAX)
+        controller.abort(new Error('the webhook receiver sent too many informational (1xx) responses'))
       return
     }
     this.#status = status
@@ -96,7 +97,8 @@ export class Exchange implements Dispatcher.DispatchHandler, PendingRequest {
       this.#chunks.push(chunk.length > this.#bytesLeft ? chunk.subarray(0, this.#bytesLeft) : chunk)
     this.#bytesLeft -= chunk.length
     if (this.#bytesLeft >= 0) return
-    const abort = (): void => controller.abort(new Error('the answer is long enough'))
+    const abort = (): void =>
+      controller.abort(new Error('stopped reading the webhook response at its size limit'))
     if (!this.isOver) {
       this.#answered()
       this.#rest = this.#environment.setTimer(REST_MS_MAX, abort)

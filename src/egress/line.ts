@@ -17,7 +17,10 @@ const PoolOfUndici = load('undici/lib/dispatcher/pool.js') as typeof Pool
 const CONNECTIONS_MAX = 4_096
 const CONNECT_MS_MAX = 10_000
 
-const NO_DESCRIPTOR = Object.assign(new Error('the process has no descriptor left'), { code: 'EMFILE' })
+const NO_DESCRIPTOR = Object.assign(
+  new Error('no file descriptors are available for an outgoing connection'),
+  { code: 'EMFILE' },
+)
 
 /** The authorities that Node knows, read once for all connections. */
 const USUAL = createSecureContext()

@@ -26,7 +26,7 @@ it('dead letters are written back once each, where the command is killed in the 
   while ((await recordsOf(client, 'orders')).length < 25);
   expect((await command.kill('SIGKILL')).signal).toBe('SIGKILL')
   expect(await sayTo(broker.port, 'dlq redrive billing.dlq')).toMatchObject({
-    notes: ['20 records went to orders'],
+    notes: ['sent 20 records to orders'],
   })
   const found = jsonOf(await sayTo(broker.port, 'consume orders --exit-at-end --json'))
   expect(found.map((record) => Number((record as { value: string }).value))).toEqual(

@@ -190,7 +190,7 @@ test('three brokers in one process are a cluster that keeps its records while ea
     }
     await producer.disconnect()
     expect(await consume(cluster.brokers[0]!, 'orders', 3)).toEqual(['without 1', 'without 2', 'without 3'])
-    await expect(cluster.stop(4)).rejects.toThrow('there is no broker 4 of 3')
+    await expect(cluster.stop(4)).rejects.toThrow('broker 4 does not exist: the cluster has brokers 1 to 3')
   } finally {
     await cluster.close()
   }

@@ -109,7 +109,7 @@ const MEMBERS: Readonly<Record<string, Draw>> = {
           min_requests: oneOf(1, 5, 1_000),
           open_ms: oneOf(100, 3_600_000),
         })(chance),
-  parked_max: oneOf(1, 100_000),
+  max_parked: oneOf(1, 100_000),
   when_parked_full: oneOf('wait', 'dead_letter'),
   dead_letter: oneOf('letters', 'orders', '__inside', '..'),
   disable_after_ms: oneOf(null, 60_000),

@@ -2,11 +2,12 @@ import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { run } from './child.ts'
+import { type RunOptions, run } from './child.ts'
 import { packageRoot } from './package-root.ts'
 
 const ARTIFACT = 'org.openapitools:openapi-generator-cli'
 const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'millrace-interop')
+const FRANZ_GO_VERSION = 'v1.20.5'
 const FETCH_MS = 60_000
 const JAVA_MS = 120_000
 /** Half of the time of a short program of Java goes to a compiler that is meant for long ones. */
@@ -76,6 +77,26 @@ export async function fetchJavaClient(): Promise<string> {
     maven('-f', pom, 'dependency:copy-dependencies', `-DoutputDirectory=${path}`),
   )
   return join(directory, '*')
+}
+
+/** Downloads franz-go into a cached Go module. Resolves to the options for running `go` in that module. */
+export async function fetchGoClient(): Promise<RunOptions> {
+  // Module files are read-only by default, which would prevent cleanup after a failed download.
+  const optionsFor = (directory: string): RunOptions => ({
+    directory,
+    environment: {
+      GOMODCACHE: join(directory, 'modules'),
+      GOCACHE: join(directory, 'build'),
+      GOFLAGS: '-modcacherw -buildvcs=false',
+      CGO_ENABLED: '0',
+    },
+  })
+  const module = await kept(`franz-go-${FRANZ_GO_VERSION}`, async (path) => {
+    const options = { ...optionsFor(path), timeoutMs: FETCH_MS }
+    await run('go', ['mod', 'init', 'hello'], options)
+    await run('go', ['get', `github.com/twmb/franz-go/pkg/kgo@${FRANZ_GO_VERSION}`], options)
+  })
+  return optionsFor(module)
 }
 
 async function maven(...args: readonly string[]): Promise<void> {

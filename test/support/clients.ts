@@ -36,6 +36,11 @@ export function findJava(): ForeignClient {
   return describeClient('Java', isThere ? 'java' : null, 'default-jdk-headless maven')
 }
 
+/** Looks for the Go toolchain. */
+export function findGo(): ForeignClient {
+  return describeClient('Go', runs('go', ['version']) ? 'go' : null, 'golang-go')
+}
+
 /** Looks for a Python that has a module. */
 export function findPythonWith(module: string, debianPackage: string): ForeignClient {
   const python = PYTHONS.find((command) => runs(command, ['-c', `import ${module}`])) ?? null

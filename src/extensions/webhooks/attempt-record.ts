@@ -44,7 +44,7 @@ export function attemptRecord({ track, offset }: Delivery, attempt: Attempt): Ef
     offset,
     attempt: attempt.number,
     state: attempt.state,
-    ...('fault' in outcome ? { error: outcome.fault } : { status: outcome.status, answer: outcome.body }),
+    ...('fault' in outcome ? { error: outcome.fault } : { status: outcome.status, response: outcome.body }),
     at: new Date(atMs).toISOString(),
     duration_ms: Math.round(durationMs * 10) / 10,
     next: nextMs === null ? null : new Date(nextMs).toISOString(),

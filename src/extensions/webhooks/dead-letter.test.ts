@@ -14,7 +14,7 @@ const record: SourceRecord = {
 }
 
 it.each([
-  [{ status: 500, headers: {}, body: 'no' }, 'webhook shop: the answer was 500'],
+  [{ status: 500, headers: {}, body: 'no' }, 'webhook shop: HTTP status 500'],
   [{ fault: 'timeout' }, 'webhook shop: timeout'],
 ] as const)('a dead letter says which webhook gave it up, and why: %j', (outcome, reason) => {
   const { headers = [] } = deadLetter(record, 'shop', outcome)

@@ -17,7 +17,7 @@ export function letterTopic({ dead_letter: topic }: Definition, source: string):
 export function deadLetter(record: SourceRecord, id: string, outcome: AttemptOutcome): EffectRecord {
   const { source, topic, offset, key, value, headers } = record
   const webhook = `webhook ${id}`
-  const reason = 'fault' in outcome ? outcome.fault : `the answer was ${outcome.status}`
+  const reason = 'fault' in outcome ? outcome.fault : `HTTP status ${outcome.status}`
   const told: Readonly<Record<string, string>> = {
     [WEBHOOK_ID_HEADER]: messageIdOf(source.topicId, source.partition, offset, headers),
     [WEBHOOK_HEADER]: id,

@@ -42,7 +42,7 @@ describe('attempts', () => {
       attempt: 2,
       state: 'dead',
       status: 500,
-      answer: 'heard',
+      response: 'heard',
     })
     expect(await rig.attempts('tried', 3, '&state=delivered')).toHaveLength(3)
     expect(await rig.attempts('tried', 2, `&message=${last!.message}`)).toMatchObject([
@@ -82,7 +82,7 @@ describe('a test', () => {
       message: expect.stringMatching(/^test_/),
       state: 'delivered',
       status: 202,
-      answer: 'fine',
+      response: 'fine',
       duration_ms: expect.any(Number),
     })
     const [example] = await rig.receiver.at('/checked', 1)
@@ -108,11 +108,11 @@ describe('a test', () => {
     expect(await bodies('part', 1)).toEqual(['{"total":3}'])
   })
 
-  it('takes no Idempotency-Key, since it is sent each time', async () => {
+  it('does not support Idempotency-Key, since it is sent each time', async () => {
     await put('keyed')
     const { status, body } = await ask<Problem>('POST', '/keyed/test', {}, { 'idempotency-key': 'one' })
     expect(status).toBe(400)
-    expect(body.detail).toContain('takes no Idempotency-Key')
+    expect(body.detail).toContain('does not support Idempotency-Key')
   })
 
   it('tells why there was no answer', async () => {
@@ -170,15 +170,24 @@ describe('a replay', () => {
   })
 
   it.each([
-    [{}, 'say what is to be sent again'],
+    [{}, 'specify which records to replay'],
     [{ since: 'today' }, 'since must be a time'],
-    [{ since: '2020-01-02T00:00:00Z', until: '2020-01-01T00:00:00Z' }, 'since must be before until'],
-    [{ topic: 'bills', since: '2020-01-01T00:00:00Z' }, 'it does not read bills, but orders'],
-    [{ topic: 'orders', partition: 3, from_offset: 0 }, 'orders has no partition 3, but 1 from 0 on'],
-    [{ partition: 0, from_offset: 0 }, 'partition is one of a topic'],
-    [{ topic: 'orders', from_offset: 0 }, 'offsets are those of a partition'],
-    [{ topic: 'orders', partition: 0, from_offset: 5, until_offset: 5 }, 'from_offset must be below'],
-    [{ messages: ['nosuch'] }, 'there was no attempt to deliver nosuch'],
+    [
+      { since: '2020-01-02T00:00:00Z', until: '2020-01-01T00:00:00Z' },
+      'since time must be before its until time',
+    ],
+    [
+      { topic: 'bills', since: '2020-01-01T00:00:00Z' },
+      'does not subscribe to topic bills; its topics are orders',
+    ],
+    [
+      { topic: 'orders', partition: 3, from_offset: 0 },
+      'orders has no partition 3; its partitions are 0 to 0',
+    ],
+    [{ partition: 0, from_offset: 0 }, 'set topic as well as partition'],
+    [{ topic: 'orders', from_offset: 0 }, 'require topic and partition'],
+    [{ topic: 'orders', partition: 0, from_offset: 5, until_offset: 5 }, 'from_offset must be less than'],
+    [{ messages: ['nosuch'] }, 'no delivery attempt was found for these message IDs: nosuch'],
   ])('that can not be is refused with what to do: %j', async (body, detail) => {
     await put('wrong')
     expect(await ask('POST', '/wrong/replay', body)).toMatchObject({

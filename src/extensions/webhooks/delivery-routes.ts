@@ -2,10 +2,11 @@ import { type HttpAnswer, type HttpRequest, type HttpRoute, jsonAnswer } from '.
 import { TIME_FORM, timeOf } from '../../base/time-text.ts'
 import { isRefused } from '../../machine/answers.ts'
 import { AttemptLog, type ToldEvent } from './attempt-log.ts'
+import { ATTEMPTS, ATTEMPTS_QUERY, REPLAY, REPLAYED, TRIAL, TRIED } from './delivery-shapes.ts'
 import { faultIn, malformed, notReady, problemAnswer, shownIn } from './problem.ts'
 import { isByAttempts, type ReplayRequest, replaysOf } from './replays.ts'
+import { DOCS } from './route-docs.ts'
 import { idOf, OF_ONE } from './routes.ts'
-import { ATTEMPTS, ATTEMPTS_QUERY, REPLAY, REPLAYED, TRIAL, TRIED } from './shapes.ts'
 import { type TrialRequest, tryWebhook } from './trial.ts'
 import type { Webhooks } from './webhooks.ts'
 
@@ -22,7 +23,7 @@ export function deliveryRoutes(webhooks: Webhooks): readonly HttpRoute[] {
       path: `${OF_ONE.path}/test`,
       needs: SENDING,
       operation: 'testWebhook',
-      summary: 'Send an example to a webhook now, and show the answer',
+      ...DOCS.testWebhook,
       body: TRIAL,
       isBodyOptional: true,
       answers: { 200: TRIED },
@@ -36,7 +37,7 @@ export function deliveryRoutes(webhooks: Webhooks): readonly HttpRoute[] {
       path: `${OF_ONE.path}/replay`,
       needs: SENDING,
       operation: 'replayWebhook',
-      summary: 'Send records to a webhook again',
+      ...DOCS.replayWebhook,
       body: REPLAY,
       answers: { 200: REPLAYED },
       waits: (body) => isByAttempts(body as ReplayRequest),
@@ -49,7 +50,7 @@ export function deliveryRoutes(webhooks: Webhooks): readonly HttpRoute[] {
       // The beginnings of answers are shown.
       needs: { operation: 'read', type: 'webhook', by: 'id' },
       operation: 'listWebhookAttempts',
-      summary: 'List the attempts to deliver to a webhook, newest first',
+      ...DOCS.listWebhookAttempts,
       query: ATTEMPTS_QUERY,
       answers: { 200: ATTEMPTS },
       handle: (request) => attempts(webhooks, request),
@@ -86,7 +87,7 @@ async function attempts(webhooks: Webhooks, request: HttpRequest): Promise<HttpA
   const { state, message, since, cursor, limit } = request.query
   const sinceMs = timeOf(since)
   if (since !== undefined && sinceMs === null)
-    return problemAnswer(malformed(`since must ${TIME_FORM}, not ${since}`))
+    return problemAnswer(malformed(`since must ${TIME_FORM}; got '${since}'`))
   const id = idOf(request)
   const known = shownIn(await webhooks.show(id))
   if ('fault' in known) return problemAnswer(known)

@@ -1,4 +1,5 @@
 import { fieldProblem, LIMIT_FIELDS, limitProblem } from '../../base/rate/definition.ts'
+import { type ApiDefinition, fromApiNames } from './api-names.ts'
 import { Choice } from './choice/choice.ts'
 import { letterTopic } from './dead-letter.ts'
 import type { Definition } from './definition.ts'
@@ -8,7 +9,7 @@ import { tlsProblem } from './tls-problem.ts'
 import type { Webhook } from './webhook-command.ts'
 
 /** A webhook as clients send it: its name in the path or with it, and what they were shown beside. */
-export type GivenWebhook = Definition & {
+export type GivenWebhook = ApiDefinition & {
   readonly id?: string
   readonly secret?: string
   readonly secrets?: unknown
@@ -23,9 +24,10 @@ const INTERNAL = '__'
 
 /** The definition in what a client has sent. The key of a certificate is never shown: it is that of the former one, while the certificate is. */
 export function definitionIn(
-  { id: _, secret: _secret, secrets: _secrets, state: _state, ...definition }: GivenWebhook,
+  { id: _, secret: _secret, secrets: _secrets, state: _state, ...fields }: GivenWebhook,
   former: Webhook | null,
 ): Definition {
+  const definition = fromApiNames(fields)
   const { tls } = definition
   const known = former?.definition.tls
   const isKept = tls !== undefined && tls.key === undefined && tls.certificate !== undefined
@@ -42,7 +44,7 @@ export function definitionProblem(
   former: Webhook | null,
 ): string | null {
   if (Buffer.byteLength(JSON.stringify(definition)) > DEFINITION_BYTES_MAX)
-    return `a webhook has up to ${DEFINITION_BYTES_MAX} bytes of JSON`
+    return `webhook definition is too large: the limit is ${DEFINITION_BYTES_MAX} bytes of JSON`
   const choice = Choice.of(definition)
   return (
     topicsProblem(definition) ??
@@ -59,16 +61,17 @@ function topicsProblem(definition: Definition): string | null {
   const { topics, dead_letter: letters } = definition
   for (const name of letters === undefined ? topics : [...topics, letters]) {
     if (!TOPIC.test(name))
-      return `${name} can't be the name of a topic: that has up to 249 letters, digits, dots, hyphens, underscores`
-    if (name.startsWith(INTERNAL)) return `${name} is a topic of the broker's own: no webhook can have it`
+      return `invalid topic name '${name}': use up to 249 letters, digits, dots, hyphens and underscores`
+    if (name.startsWith(INTERNAL))
+      return `a webhook cannot use topic ${name}: names that start with __ are reserved for internal topics`
   }
-  if (new Set(topics).size < topics.length) return 'a topic is there twice'
+  if (new Set(topics).size < topics.length) return 'topics lists the same topic more than once'
   for (const topic of topics) {
     const letter = letterTopic(definition, topic)
     if (!TOPIC.test(letter))
-      return `${letter} is too long for the topic of what is given up: name one by dead_letter`
+      return `the default dead-letter topic name ${letter} is longer than 249 characters: set dead_letter to a shorter name`
     if (topics.includes(letter))
-      return `what is given up would go to ${letter}, which it reads: name another topic by dead_letter`
+      return `the dead-letter topic ${letter} is also a source topic of this webhook: set dead_letter to a different topic`
   }
   return null
 }
@@ -78,7 +81,9 @@ function signingProblem(mode: Mode, secret: string | null, former: Webhook | nul
   if (secret !== null) return secretProblem(secret, mode)
   const known = former?.secrets[0]?.secret
   const isUnfit = mode !== 'raw' && known !== undefined && secretProblem(known, mode) !== null
-  return isUnfit ? `mode ${mode} can't sign by the secret that there is: give another with it` : null
+  return isUnfit
+    ? `the webhook's current secret is not valid for mode ${mode}: set a new secret in the same request`
+    : null
 }
 
 /** The first thing that is wrong with the pace of a webhook; null: nothing is. */
@@ -90,6 +95,6 @@ export function rateProblem({ rate_limit: rate }: Definition): string | null {
 
 function handshakeProblem({ handshake, mode = 'standard' }: Definition): string | null {
   return handshake === true && !mode.startsWith('cloudevents')
-    ? `handshake goes with the modes of CloudEvents, not with ${mode}`
+    ? `handshake requires mode cloudevents_binary or cloudevents_structured; got mode ${mode}`
     : null
 }

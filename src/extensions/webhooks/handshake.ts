@@ -37,11 +37,12 @@ export async function shakeHands(definition: Definition, sender: HttpSender): Pr
     answerBytesMax: 0,
     ...(tls === undefined ? {} : { identity: tls }),
   })
-  if ('fault' in answer) return `the receiver could not be asked whether it wants events: ${answer.fault}`
+  if ('fault' in answer)
+    return `the CloudEvents handshake (OPTIONS request) to the webhook URL failed: ${answer.fault}`
   const allowed = answer.headers['webhook-allowed-origin']?.trim()
   if (answer.status >= 300 || (allowed !== '*' && allowed?.toLowerCase() !== origin.toLowerCase()))
-    return `the receiver does not allow events of ${origin}: it answers OPTIONS with ${answer.status} and ${
-      allowed === undefined ? 'no WebHook-Allowed-Origin' : `WebHook-Allowed-Origin: ${allowed}`
+    return `the receiver does not accept events from origin ${origin}: it responded to the OPTIONS handshake with status ${answer.status} and ${
+      allowed === undefined ? 'no WebHook-Allowed-Origin header' : `WebHook-Allowed-Origin: ${allowed}`
     }`
   const most = /^\d{1,9}$/.exec(answer.headers['webhook-allowed-rate']?.trim() ?? '')?.[0]
   const isLower = most !== undefined && Number(most) > 0 && Number(most) < perMinute

@@ -4,16 +4,19 @@ import { isRefused, type Refused } from '../../machine/answers.ts'
 import { refusalTexts } from '../../machine/system/refusal-texts.ts'
 import type { WebhookReply } from './webhook-command.ts'
 
-const REFUSALS = refusalTexts('webhooks', 'more is on its way to topics than they take')
+const REFUSALS = refusalTexts(
+  'webhooks',
+  'the webhook service is overloaded: too many records are waiting to be written to topics',
+)
 
 const KINDS = {
-  'bad-request': { status: 400, title: 'The request is malformed' },
-  'not-found': { status: 404, title: 'There is no such webhook' },
-  'handshake-refused': { status: 409, title: 'The receiver does not want events' },
-  'too-many-webhooks': { status: 409, title: 'There is no room for more' },
-  'too-many-replays': { status: 409, title: 'Too much is to be sent again' },
-  'changed-meanwhile': { status: 412, title: 'It is not what the request takes it for' },
-  'not-ready': { status: 503, title: 'The webhooks cannot be reached now' },
+  'bad-request': { status: 400, title: 'Invalid request' },
+  'not-found': { status: 404, title: 'Webhook not found' },
+  'handshake-rejected': { status: 409, title: 'CloudEvents handshake rejected' },
+  'too-many-webhooks': { status: 409, title: 'Too many webhooks' },
+  'too-many-replays': { status: 409, title: 'Too many replays in progress' },
+  'precondition-failed': { status: 412, title: 'Precondition failed' },
+  'not-ready': { status: 503, title: 'Webhook service unavailable' },
 } as const
 
 /** The reason why a request can't be carried out. */
@@ -55,12 +58,19 @@ export function faultIn(reply: WebhookReply | Refused): Fault {
   if (isRefused(reply)) return notReady(reply)
   switch (reply.kind) {
     case 'changed':
-      return { fault: 'changed-meanwhile', detail: reply.fault }
+      return { fault: 'precondition-failed', detail: reply.fault }
     case 'too-many':
-      return { fault: 'too-many-webhooks', detail: 'delete some of them' }
+      return {
+        fault: 'too-many-webhooks',
+        detail: 'the limit on the number or total size of webhooks was reached: delete unused webhooks',
+      }
     case 'too-many-replays':
-      return { fault: 'too-many-replays', detail: 'wait until what was asked for before is sent' }
+      return {
+        fault: 'too-many-replays',
+        detail:
+          'a webhook can have at most 1000 partition replays in progress: wait for earlier replays to finish, or replay fewer partitions',
+      }
     default:
-      return { fault: 'not-found', detail: 'there is no webhook of this name' }
+      return { fault: 'not-found', detail: 'no webhook with this name exists' }
   }
 }

@@ -30,14 +30,14 @@ export async function putWebhook(
   if (fault !== null) return malformed(fault)
   if (definition.handshake === true && !isSame(definition, former?.definition)) {
     const agreed = await shakeHands(definition, sender)
-    if (typeof agreed === 'string') return { fault: 'handshake-refused', detail: agreed }
+    if (typeof agreed === 'string') return { fault: 'handshake-rejected', detail: agreed }
     definition = agreed
   }
   const starts = await webhooks.startsOf(definition, former?.definition ?? null)
   if (starts === null) return notReady()
   if (starts.length > STARTS_MAX)
     return malformed(
-      `its topics have ${starts.length} partitions, where a webhook can begin with ${STARTS_MAX} at a time: divide them among several`,
+      `the webhook's new topics have ${starts.length} partitions, but one request can add at most ${STARTS_MAX}: split the topics across several webhooks`,
     )
   const spare =
     definition.mode === 'raw' ? {} : { spareSecret: newSecret(environment.randomBytes(SECRET_BYTES)) }

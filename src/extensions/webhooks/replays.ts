@@ -59,21 +59,26 @@ function faultOf(
   const { topic, partition, since, until, from_offset: fromOffset, until_offset: untilOffset } = request
   const { topics } = webhook.definition
   const isByOffset = fromOffset !== undefined || untilOffset !== undefined
-  if (since !== undefined && sinceMs === null) return `since must ${TIME_FORM}, not ${since}`
-  if (until !== undefined && untilMs === null) return `until must ${TIME_FORM}, not ${until}`
-  if (sinceMs !== null && untilMs !== null && untilMs <= sinceMs) return 'since must be before until'
-  if (partition !== undefined && topic === undefined) return 'partition is one of a topic: name that too'
-  if (isByAttempts(request)) return isByOffset ? 'offsets go with neither status nor messages' : null
+  if (since !== undefined && sinceMs === null) return `since must ${TIME_FORM}; got '${since}'`
+  if (until !== undefined && untilMs === null) return `until must ${TIME_FORM}; got '${until}'`
+  if (sinceMs !== null && untilMs !== null && untilMs <= sinceMs)
+    return "the replay's since time must be before its until time"
+  if (partition !== undefined && topic === undefined)
+    return 'to replay one partition, set topic as well as partition'
+  if (isByAttempts(request))
+    return isByOffset ? 'from_offset and until_offset cannot be combined with status or messages' : null
   if (since === undefined && fromOffset === undefined)
-    return 'say what is to be sent again: by since, from_offset, status or messages'
+    return 'specify which records to replay: set since, from_offset, status or messages'
   if (topic !== undefined && !topics.includes(topic))
-    return `it does not read ${topic}, but ${topics.join(', ')}`
+    return `the webhook does not subscribe to topic ${topic}; its topics are ${topics.join(', ')}`
   if (!isByOffset) return null
-  if (partition === undefined) return 'offsets are those of a partition: name topic and partition'
-  if (since !== undefined && fromOffset !== undefined) return 'it begins either at since or at from_offset'
-  if (until !== undefined && untilOffset !== undefined) return 'it ends either at until or at until_offset'
+  if (partition === undefined) return 'from_offset and until_offset require topic and partition'
+  if (since !== undefined && fromOffset !== undefined)
+    return 'set either since or from_offset as the start of the replay, not both'
+  if (until !== undefined && untilOffset !== undefined)
+    return 'set either until or until_offset as the end of the replay, not both'
   const isEmpty = fromOffset !== undefined && untilOffset !== undefined && untilOffset <= fromOffset
-  return isEmpty ? 'from_offset must be below until_offset' : null
+  return isEmpty ? 'from_offset must be less than until_offset' : null
 }
 
 /** The part of each partition that was asked for, as far as the webhook has come there. */
@@ -88,7 +93,9 @@ async function rangesOf(
     const found = topics.find(name)
     if (found === null) continue
     if (partition !== undefined && partition >= found.partitionCount)
-      return malformed(`${name} has no partition ${partition}, but ${found.partitionCount} from 0 on`)
+      return malformed(
+        `topic ${name} has no partition ${partition}; its partitions are 0 to ${found.partitionCount - 1}`,
+      )
     for (let index = partition ?? 0; index < (partition ?? found.partitionCount - 1) + 1; index++) {
       const source = { topicId: found.topicId, partition: index }
       const place = places.get(partitionKey(source))
@@ -161,11 +168,16 @@ async function triedRecords(asked: Asked, id: string, log: AttemptLog): Promise<
   })
   if (rest === undefined) return notReady()
   if (count > RECORDS_MAX)
-    return malformed(`more than ${RECORDS_MAX} records have failed: name a shorter time by since and until`)
+    return malformed(
+      `more than ${RECORDS_MAX} failed records match this replay: narrow the time range with since and until`,
+    )
   if (left?.size === 0) return tried
   if (rest !== null)
-    return malformed('there are too many attempts to look through: name a later time by since')
-  if (left !== null) return malformed(`there was no attempt to deliver ${[...left].slice(0, 10).join(', ')}`)
+    return malformed('too many delivery attempts to search for this replay: set since to a later time')
+  if (left !== null)
+    return malformed(
+      `no delivery attempt was found for these message IDs: ${[...left].slice(0, 10).join(', ')}`,
+    )
   return tried
 }
 

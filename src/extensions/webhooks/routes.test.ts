@@ -6,7 +6,7 @@ import {
   SENDER_KEY,
 } from '../../../test/support/certificates.ts'
 import { WebhookRig } from '../../../test/support/webhook-rig.ts'
-import type { PutWebhooks, WebhookPage } from '../../http-client/generated/paths.ts'
+import type { WebhookBatchResponse, WebhookPage } from '../../http-client/generated/paths.ts'
 import { newKeyPair } from './message/signatures.ts'
 
 let rig: WebhookRig
@@ -60,7 +60,7 @@ describe('webhooks over HTTP', () => {
     const made = await ask('PUT', '/again', shop(), once)
     expect(await ask('PUT', '/again', shop(), once)).toEqual(made)
     const all = { webhooks: ['b1', 'b2', 'b3', 'b4', 'b5', 'b6', 'b7'].map((id) => ({ id, ...shop() })) }
-    const several = await ask<PutWebhooks>('POST', '', all, { 'idempotency-key': 'all' })
+    const several = await ask<WebhookBatchResponse>('POST', '', all, { 'idempotency-key': 'all' })
     expect(await ask('POST', '', all, { 'idempotency-key': 'all' })).toEqual(several)
     expect(several.body.webhooks.every(({ webhook }) => 'secret' in webhook!)).toBe(true)
   })
@@ -73,7 +73,7 @@ describe('webhooks over HTTP', () => {
     expect(again).toMatchObject({ status: 200, etag: made.etag })
     expect(await ask('PUT', '/tls', shop({ tls: { certificate: RECEIVER_CERTIFICATE } }))).toMatchObject({
       status: 400,
-      body: { detail: 'tls.key is missing: the key of tls.certificate' },
+      body: { detail: 'tls.key is missing: tls.certificate requires its private key' },
     })
   })
 
@@ -96,7 +96,7 @@ describe('webhooks over HTTP', () => {
   it('tell how many records they have not come to', async () => {
     await ask('PUT', '/late', shop())
     await ask('POST', '/late/pause')
-    const behind = async () => (await ask('GET', '/late')).body.state.behind
+    const behind = async () => (await ask('GET', '/late')).body.state.lag
     expect(await behind()).toBe(0)
     await rig.produce('orders', 'a', 'b', 'c')
     expect(await behind()).toBe(3)
@@ -122,7 +122,7 @@ describe('webhooks over HTTP', () => {
   it('are put together, with an outcome for each, and listed page by page', async () => {
     const ids = Array.from({ length: 25 }, (_, index) => `page-${String(index).padStart(2, '0')}`)
     const webhooks = ids.toReversed().map((id) => ({ id, ...shop() }))
-    const { body } = await ask<PutWebhooks>('POST', '', {
+    const { body } = await ask<WebhookBatchResponse>('POST', '', {
       webhooks: [...webhooks, { id: 'page-bad', ...shop(), topics: ['__runs'] }],
     })
     expect(body.webhooks.slice(0, -1)).toMatchObject(
@@ -131,7 +131,7 @@ describe('webhooks over HTTP', () => {
     expect(body.webhooks.at(-1)).toEqual({
       id: 'page-bad',
       status: 400,
-      detail: "__runs is a topic of the broker's own: no webhook can have it",
+      detail: 'a webhook cannot use topic __runs: names that start with __ are reserved for internal topics',
     })
     const seen: string[] = []
     for (let cursor: string | null = ''; cursor !== null; ) {
@@ -144,25 +144,28 @@ describe('webhooks over HTTP', () => {
   })
 
   it.each([
-    [{ topics: ['no/topic'] }, "no/topic can't be the name of a topic"],
-    [{ topics: ['orders', 'orders'] }, 'a topic is there twice'],
-    [{ topics: ['orders', 'orders.dlq'] }, 'what is given up would go to orders.dlq, which it reads'],
-    [{ topics: ['x'.repeat(248)] }, 'name one by dead_letter'],
-    [{ dead_letter: 'orders' }, 'name another topic by dead_letter'],
-    [{ secret: 'short' }, 'a secret is whsec_'],
-    [{ headers: { Host: 'inside' } }, 'the header Host is set for each request'],
+    [{ topics: ['no/topic'] }, "invalid topic name 'no/topic'"],
+    [{ topics: ['orders', 'orders'] }, 'the same topic more than once'],
+    [{ topics: ['orders', 'orders.dlq'] }, 'the dead-letter topic orders.dlq is also a source topic'],
+    [{ topics: ['x'.repeat(248)] }, 'set dead_letter to a shorter name'],
+    [{ dead_letter: 'orders' }, 'set dead_letter to a different topic'],
+    [{ secret: 'short' }, 'invalid webhook secret: use whsec_'],
+    [{ headers: { Host: 'inside' } }, 'header Host is reserved'],
     [{ rate_limit: { limit: 5, window: 'often' } }, 'rate_limit: window must be a length'],
     [{ rate_limit: { limit: 5, window: '1m', zone: 'Asia/Tokyo' } }, 'rate_limit: zone goes with'],
     [{ tls: { certificate: 'mine' } }, 'tls.certificate must be PEM'],
-    [{ tls: { authority: '-----BEGIN mine' } }, 'tls.authority holds no certificate'],
-    [{ tls: { certificate: SENDER_CERTIFICATE, key: RECEIVER_KEY } }, 'tls.key is not the key'],
-    [{ handshake: true }, 'handshake goes with the modes of CloudEvents, not with standard'],
+    [{ tls: { ca: '-----BEGIN mine' } }, 'tls.ca does not contain a valid PEM certificate'],
+    [{ tls: { certificate: SENDER_CERTIFICATE, key: RECEIVER_KEY } }, 'tls.key does not match'],
+    [
+      { handshake: true },
+      'handshake requires mode cloudevents_binary or cloudevents_structured; got mode standard',
+    ],
     [
       {
         projection: Object.fromEntries(
           Array.from({ length: 49 }, (_, i) => [`a${i}`, `$.${'x'.repeat(900)}`]),
         ),
-        tls: { authority: 'x'.repeat(32_000), certificate: 'x'.repeat(32_000) },
+        tls: { ca: 'x'.repeat(32_000), certificate: 'x'.repeat(32_000) },
       },
       'bytes of JSON',
     ],
@@ -201,7 +204,7 @@ it('a webhook begins with no more partitions than are decided about in a moment'
   await rig.broker.createTopic(rig.client, 'wider', {}, 1_000)
   expect(await ask('PUT', '/wide', shop({ topics: ['wide', 'wider'] }))).toMatchObject({
     status: 400,
-    body: { detail: expect.stringContaining('its topics have 2001 partitions') },
+    body: { detail: expect.stringContaining('new topics have 2001 partitions') },
   })
   expect(await ask('PUT', '/wide', shop({ topics: ['wide'] }))).toMatchObject({ status: 201 })
   expect(await ask('PUT', '/wide', shop({ topics: ['wide', 'wider'] }))).toMatchObject({ status: 200 })
@@ -230,7 +233,7 @@ describe('the handshake of CloudEvents', () => {
   })
 
   it.each([
-    [{ status: 405 }, 'it answers OPTIONS with 405 and no WebHook-Allowed-Origin'],
+    [{ status: 405 }, 'it responded to the OPTIONS handshake with status 405 and no WebHook-Allowed-Origin'],
     [{ headers: { 'WebHook-Allowed-Origin': 'other.example' } }, 'WebHook-Allowed-Origin: other.example'],
   ])('refuses a webhook whose receiver does not want it: %j', async (answer, detail) => {
     rig.receiver.answer = () => answer

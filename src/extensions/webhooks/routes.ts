@@ -14,6 +14,7 @@ import { newSecret, secretProblem } from './message/secret.ts'
 import { malformed, notReady, problemAnswer, shownIn, statusOf } from './problem.ts'
 import { putWebhook, SECRET_BYTES } from './put-webhook.ts'
 import { rightsOfDeliveries, rightsToPut } from './rights.ts'
+import { DOCS } from './route-docs.ts'
 import { DEFINED, DEFINED_ALL, ID_PARAMETER, OUTCOMES, ROTATION, WEBHOOK, WEBHOOKS } from './shapes.ts'
 import type { WebhookReply } from './webhook-command.ts'
 import type { Webhooks } from './webhooks.ts'
@@ -38,7 +39,7 @@ export function webhookRoutes(webhooks: Webhooks): readonly HttpRoute[] {
       ...OF_ALL,
       needs: 'admission',
       operation: 'listWebhooks',
-      summary: 'List webhooks',
+      ...DOCS.listWebhooks,
       query: pageQuery('webhooks'),
       answers: { 200: WEBHOOKS },
       handle: (request) => list(webhooks, request),
@@ -49,7 +50,7 @@ export function webhookRoutes(webhooks: Webhooks): readonly HttpRoute[] {
       needs: 'admission',
       needsToo: ({ body }) => (body as GivenWebhooks).webhooks.flatMap(rightsToPut),
       operation: 'putWebhooks',
-      summary: 'Make or change several webhooks, each by itself',
+      ...DOCS.putWebhooks,
       body: DEFINED_ALL,
       answers: { 200: OUTCOMES },
       waits: true,
@@ -60,7 +61,7 @@ export function webhookRoutes(webhooks: Webhooks): readonly HttpRoute[] {
       ...OF_ONE,
       needs: { operation: 'describe', type: 'webhook', by: 'id' },
       operation: 'getWebhook',
-      summary: 'Show a webhook',
+      ...DOCS.getWebhook,
       answers: { 200: WEBHOOK },
       isVersioned: true,
       handle: (request) => show(webhooks, request),
@@ -70,7 +71,7 @@ export function webhookRoutes(webhooks: Webhooks): readonly HttpRoute[] {
       ...OF_ONE,
       needsToo: ({ body }) => rightsOfDeliveries(body as GivenWebhook),
       operation: 'putWebhook',
-      summary: 'Make a webhook, or change it',
+      ...DOCS.putWebhook,
       body: DEFINED,
       answers: { 200: WEBHOOK, 201: WEBHOOK },
       isVersioned: true,
@@ -83,7 +84,7 @@ export function webhookRoutes(webhooks: Webhooks): readonly HttpRoute[] {
       ...OF_ONE,
       needs: { operation: 'delete', type: 'webhook', by: 'id' },
       operation: 'deleteWebhook',
-      summary: 'Delete a webhook',
+      ...DOCS.deleteWebhook,
       answers: { 200: WEBHOOK },
       isVersioned: true,
       handle: async (request) =>
@@ -92,12 +93,8 @@ export function webhookRoutes(webhooks: Webhooks): readonly HttpRoute[] {
           await webhooks.submit({ kind: 'delete', id: idOf(request), ...conditionOf(request) }, request),
         ),
     },
-    deed(webhooks, 'pause', 'Send nothing to a webhook until it is resumed'),
-    deed(
-      webhooks,
-      'resume',
-      'Send to a webhook again, which is paused or disabled, all that has come meanwhile',
-    ),
+    deed(webhooks, 'pause'),
+    deed(webhooks, 'resume'),
     rotation(webhooks),
   ]
 }
@@ -108,7 +105,7 @@ function rotation(webhooks: Webhooks): HttpRoute {
     ...OF_ONE,
     path: `${OF_ONE.path}/rotate`,
     operation: 'rotateWebhookSecret',
-    summary: 'Give a webhook a new secret, beside which the former ones sign for a while',
+    ...DOCS.rotateWebhookSecret,
     body: ROTATION,
     isBodyOptional: true,
     answers: { 200: WEBHOOK },
@@ -116,18 +113,13 @@ function rotation(webhooks: Webhooks): HttpRoute {
   }
 }
 
-function deed(
-  webhooks: Webhooks,
-  kind: 'pause' | 'resume',
-  summary: string,
-  answer: JsonSchema = WEBHOOK,
-): HttpRoute {
+function deed(webhooks: Webhooks, kind: 'pause' | 'resume', answer: JsonSchema = WEBHOOK): HttpRoute {
   return {
     method: 'POST',
     ...OF_ONE,
     path: `${OF_ONE.path}/${kind}`,
     operation: `${kind}Webhook`,
-    summary,
+    ...DOCS[`${kind}Webhook`],
     answers: { 200: answer },
     handle: async (request) =>
       answerOf(webhooks, await webhooks.submit({ kind, id: idOf(request) }, request)),
@@ -188,7 +180,7 @@ interface GivenWebhooks {
 async function putAll(webhooks: Webhooks, request: HttpRequest): Promise<HttpAnswer> {
   const { webhooks: all } = request.body as GivenWebhooks
   if (new Set(all.map(({ id }) => id)).size < all.length)
-    return problemAnswer(malformed('a webhook is there twice'))
+    return problemAnswer(malformed('the request lists the same webhook id more than once'))
   const outcomes: object[] = []
   for (let from = 0; from < all.length; from += AT_A_TIME) {
     const some = all.slice(from, from + AT_A_TIME)

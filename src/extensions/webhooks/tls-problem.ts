@@ -4,19 +4,20 @@ import type { TlsIdentity } from '../../base/http-sender.ts'
 /** The first thing that is wrong with the certificates of a webhook, in words for whoever gave them; null: nothing is. */
 export function tlsProblem(tls: TlsIdentity = {}): string | null {
   for (const [name, pem] of Object.entries(tls))
-    if (!pem.includes('-----BEGIN ')) return `tls.${name} must be PEM, which begins with -----BEGIN`
+    if (!pem.includes('-----BEGIN '))
+      return `tls.${name === 'authority' ? 'ca' : name} must be PEM text that starts with -----BEGIN`
   if ((tls.certificate === undefined) !== (tls.key === undefined))
     return tls.key === undefined
-      ? 'tls.key is missing: the key of tls.certificate'
-      : 'tls.certificate is missing'
+      ? 'tls.key is missing: tls.certificate requires its private key'
+      : 'tls.certificate is missing: tls.key requires its certificate'
   if (tls.authority !== undefined && certificateOf(tls.authority) === null)
-    return 'tls.authority holds no certificate that can be read'
+    return 'tls.ca does not contain a valid PEM certificate'
   if (tls.certificate === undefined) return null
   const certificate = certificateOf(tls.certificate)
-  if (certificate === null) return 'tls.certificate holds no certificate that can be read'
+  if (certificate === null) return 'tls.certificate does not contain a valid PEM certificate'
   return isKeyOf(certificate, tls.key!)
     ? null
-    : 'tls.key is not the key of tls.certificate, or can not be read'
+    : 'tls.key does not match tls.certificate, or is not a valid unencrypted private key'
 }
 
 /** The first certificate in a PEM; null: there is none. */

@@ -49,7 +49,7 @@ export async function tryWebhook(
       : {
           state: verdictOf(answer.status, answer.headers['retry-after']),
           status: answer.status,
-          answer: answer.body,
+          response: answer.body,
         }
   return { message: id, ...told, duration_ms: Math.round((environment.monotonicMs() - startMs) * 10) / 10 }
 }

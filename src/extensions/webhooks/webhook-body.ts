@@ -1,3 +1,4 @@
+import { toApiNames } from './api-names.ts'
 import type { Webhook, WebhookState } from './webhook-command.ts'
 
 /** The parts of a shown webhook that its machine does not know. */
@@ -16,7 +17,8 @@ export function webhookBody(
   { webhook, status }: WebhookState,
   { missingTopics, secret, publicKeys, behind = null }: ShownParts,
 ): object {
-  const { id, definition, secrets, halt, failingSinceMs } = webhook
+  const { id, secrets, halt, failingSinceMs } = webhook
+  const definition = toApiNames(webhook.definition)
   const { key: _, ...tls } = definition.tls ?? {}
   return {
     id,
@@ -34,9 +36,9 @@ export function webhookBody(
       since: timeText(halt?.atMs ?? null),
       failing_since: timeText(failingSinceMs),
       missing_topics: missingTopics,
-      behind,
+      lag: behind,
       breaker: status?.breaker ?? null,
-      sending: status?.sending ?? 0,
+      in_flight: status?.sending ?? 0,
       waiting: status?.waiting ?? 0,
       delivered: status?.delivered ?? 0,
       failed: status?.failed ?? 0,

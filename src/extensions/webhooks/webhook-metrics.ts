@@ -5,31 +5,31 @@ import type { WebhookBook } from './webhook-book.ts'
 type Told = readonly [name: string, type: SystemMetric['type'], labels: readonly string[], help: string]
 
 const TOLD: readonly Told[] = [
-  ['millrace_webhooks', 'gauge', ['status'], 'Webhooks that are active, paused or disabled.'],
+  ['millrace_webhooks', 'gauge', ['status'], 'Number of webhooks by status: active, paused or disabled.'],
   [
     'millrace_webhook_attempts_total',
     'counter',
     ['state'],
-    'Requests to webhooks by what became of the record: delivered, failed (there is another attempt), throttled, gone or dead.',
+    'Webhook delivery attempts by result: delivered, failed (will be retried), throttled, gone (410 response) or dead (dead-lettered).',
   ],
   [
     'millrace_webhook_missed_total',
     'counter',
     [],
-    'Records that were deleted from their topics before they could be sent.',
+    'Records that were deleted from their topic before a webhook delivered them.',
   ],
-  ['millrace_webhook_sending', 'gauge', [], 'Requests to webhooks that are under way.'],
+  ['millrace_webhook_in_flight_requests', 'gauge', [], 'Webhook requests in flight.'],
   [
-    'millrace_webhook_waiting',
+    'millrace_webhook_pending_records',
     'gauge',
     [],
-    'Records that wait for room, for others, or for their next attempt. What webhooks have not come to is not among them.',
+    'Records that webhooks have read and that are waiting to be sent or retried. Excludes records not read yet.',
   ],
   [
-    'millrace_webhook_open_breakers',
+    'millrace_webhook_open_circuit_breakers',
     'gauge',
     [],
-    'Webhooks that get nothing for a while, since too many requests have failed.',
+    'Webhooks whose circuit breaker is open or half-open because too many requests failed.',
   ],
 ]
 
@@ -47,14 +47,14 @@ export function samplesOf(metric: string, book: WebhookBook): readonly SystemSam
     return Object.entries(states).map(([state, value]) => ({ labels: { state }, value }))
   if (metric === 'millrace_webhook_missed_total') return [{ labels: {}, value: missed }]
   const statuses = { active: 0, paused: 0, disabled: 0 }
-  const sums = { sending: 0, waiting: 0, open_breakers: 0 }
+  const sums = { in_flight_requests: 0, pending_records: 0, open_circuit_breakers: 0 }
   for (const [id, { webhook }] of book.entries()) {
     statuses[statusOf(webhook)]++
     const status = book.statusOf(id)
     if (status === null) continue
-    sums.sending += status.sending
-    sums.waiting += status.waiting
-    if (status.breaker !== 'closed') sums.open_breakers++
+    sums.in_flight_requests += status.sending
+    sums.pending_records += status.waiting
+    if (status.breaker !== 'closed') sums.open_circuit_breakers++
   }
   if (metric === 'millrace_webhooks')
     return Object.entries(statuses).map(([status, value]) => ({ labels: { status }, value }))

@@ -4,7 +4,7 @@ import { StorageError, unlessLack } from './storage-error.ts'
 
 const PAGE_BYTES = 4096
 
-/** The kinds of operations that a process may ask of the disk. */
+/** The kinds of file system operation. */
 export type DiskOperationKind =
   | 'open'
   | 'read'
@@ -24,13 +24,13 @@ export type DiskOperationKind =
 export interface DiskOperation {
   readonly kind: DiskOperationKind
   readonly path: string
-  /** Counts from 0 since the file system was made or came back from a crash. */
+  /** The sequence number of the operation. It starts at 0, and again after `crash` or `kill`. */
   readonly index: number
 }
 
 /**
- * The faults that a test can inject. io, no-space and no-descriptors: the operation fails, having done nothing. short: a
- * write takes the first half of its bytes.
+ * The faults that a test can inject. With `io`, `no-space` and `no-descriptors`, the operation fails and has
+ * no effect. With `short`, a write stores only the first half of its bytes.
  */
 export type DiskFault = 'io' | 'no-space' | 'no-descriptors' | 'short'
 
@@ -167,37 +167,39 @@ class Tree {
 }
 
 /**
- * A disk in memory that knows what was synced. A test can cut the power (`crash`), kill the process (`kill`), fill the
- * disk, or let any operation fail. After crash or kill the old object is a dead process's: its operations never end.
+ * An in-memory file system that tracks which writes were fsynced. Use it to simulate a power failure
+ * (`crash`), a killed process (`kill`), a full disk or I/O errors. After `crash` or `kill`, operations on
+ * the old instance never complete.
  */
 export class MemoryFileSystem implements FileSystem {
-  /** Asked before every operation. */
+  /** Called before every operation. Return a fault to inject it, or null to let the operation run. */
   onOperation: ((operation: DiskOperation) => DiskFault | null) | null = null
-  /** Bytes that all files together may hold. */
+  /** The size of the disk in bytes. Default: unlimited. */
   capacityBytes = Number.POSITIVE_INFINITY
-  /** Bytes of that which are taken by others than its files. */
+  /** The part of `capacityBytes` to treat as used by other programs. */
   foreignBytes = 0
-  /** How long an operation takes; the default is one turn of the microtask queue. */
+  /** Awaited in every operation, to simulate latency. Default: one microtask. */
   delay: (operation: DiskOperation) => Promise<void> = () => Promise.resolve()
   operationCount = 0
   readonly #tree: Tree
   #alive = true
 
   constructor(tree: unknown = new Tree()) {
-    assert(tree instanceof Tree, 'a memory file system starts empty or from another one')
+    assert(tree instanceof Tree, 'an in-memory file system must start empty or as a copy of another one')
     this.#tree = tree
   }
 
   /**
-   * Cuts the power: what was not synced is gone, or, with `random`, each unsynced page, length and name is kept or
-   * lost by chance. Returns the file system that the next process finds.
+   * Simulates a power failure, which discards all unsynced data. If you pass `random`, each unsynced page,
+   * file length and file name survives with a probability of 50%. Returns the file system for the next
+   * broker.
    */
   crash(random?: () => number): MemoryFileSystem {
     this.#tree.powerCut(this.#tree.root, random === undefined ? () => false : () => random() < 0.5)
     return this.kill()
   }
 
-  /** The kernel brings some of what was not synced to the disk, by chance. */
+  /** Simulates kernel writeback by making a random part of the unsynced data durable. */
   writeBack(random: () => number): void {
     const visit = (directory: Directory): void => {
       for (const entry of directory.values()) {
@@ -209,7 +211,7 @@ export class MemoryFileSystem implements FileSystem {
     visit(this.#tree.root)
   }
 
-  /** Ends the process; everything written stays. */
+  /** Simulates `kill -9`, which keeps all written data. Returns the file system for the next broker. */
   kill(): MemoryFileSystem {
     this.#alive = false
     const next = new MemoryFileSystem(this.#tree)
@@ -218,13 +220,13 @@ export class MemoryFileSystem implements FileSystem {
     return next
   }
 
-  /** A file's bytes as they are now, for tests that look or that put something back. */
+  /** Returns a copy of a file's current contents. */
   peek(path: string): Buffer {
     const inode = this.#inode(path)
     return Buffer.from(inode.content.subarray(0, inode.byteLength))
   }
 
-  /** Overwrites bytes of a file, durably: damage, or a fixture. Makes file and directories where missing. */
+  /** Durably overwrites bytes in a file, to corrupt it or set up a fixture. Creates missing paths. */
   poke(path: string, position: number, bytes: Buffer): void {
     this.#makePath(path.slice(0, path.lastIndexOf('/')))
     const [parent, name] = this.#tree.split(path)
@@ -240,8 +242,8 @@ export class MemoryFileSystem implements FileSystem {
     }
   }
 
-  /** Bytes that may still be written. Looks at every file, unless there is no limit. */
-  roomBytes(): number {
+  /** Returns the free disk space in bytes. Visits every file if the capacity is limited. */
+  availableBytes(): number {
     return this.capacityBytes === Number.POSITIVE_INFINITY
       ? this.capacityBytes
       : this.capacityBytes - this.foreignBytes - this.usedBytes()
@@ -320,7 +322,7 @@ export class MemoryFileSystem implements FileSystem {
 
   async freeBytes(path: string): Promise<number> {
     await this.enter('free-bytes', path)
-    return Math.max(0, this.roomBytes())
+    return Math.max(0, this.availableBytes())
   }
 
   async totalBytes(path: string): Promise<number> {
@@ -362,9 +364,8 @@ export class MemoryFileSystem implements FileSystem {
     const fault = this.onOperation?.(operation) ?? null
     if (fault === 'io')
       throw new StorageError(kind === 'read' ? 'unreadable' : 'io', path, `injected failure of ${kind}`)
-    if (fault === 'no-descriptors')
-      throw new StorageError(fault, path, `injected lack of descriptors in ${kind}`)
-    if (fault === 'no-space') throw new StorageError('no-space', path, `injected lack of space in ${kind}`)
+    if (fault === 'no-descriptors') throw new StorageError(fault, path, `injected EMFILE in ${kind}`)
+    if (fault === 'no-space') throw new StorageError('no-space', path, `injected ENOSPC in ${kind}`)
     return fault === 'short'
   }
 
@@ -383,7 +384,8 @@ export class MemoryFileSystem implements FileSystem {
         next = new Map()
         at.set(name, next)
       }
-      if (!(next instanceof Map)) throw new StorageError('exists', path, 'a file is in the way')
+      if (!(next instanceof Map))
+        throw new StorageError('exists', path, 'a component of the path is a file, not a directory')
       at = next
     }
   }
@@ -413,7 +415,7 @@ class MemoryFile implements OpenFile {
     let bytesMax = buffers.reduce((sum, buffer) => sum + buffer.length, 0)
     if (isShort && bytesMax > 1) bytesMax >>= 1
     const growth = position + bytesMax - this.#inode.byteLength
-    const room = this.#system.roomBytes()
+    const room = this.#system.availableBytes()
     if (growth > room) {
       bytesMax -= growth - Math.max(0, room)
       if (bytesMax <= 0) throw new StorageError('no-space', this.#path, 'the disk is full')

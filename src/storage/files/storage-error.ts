@@ -1,11 +1,16 @@
 import { AssertionError } from '../../base/assert.ts'
 
 /**
- * The faults of a disk. io: an operation failed, and what it was about can't be relied on. no-space: nothing was lost,
- * there is no room. no-descriptors: nothing was lost, the process has too many files and sockets open. unreadable: the
- * disk gave an error instead of bytes that may still be there. corrupt: bytes that were once acknowledged, or a file's
- * own structure, are not what they were. locked: another process has the directory. mismatch: the directory belongs to
- * somebody else. exists, missing: a file is there, or is not, against what the operation asks for.
+ * The kind of a storage error.
+ *
+ * - `io`: an operation failed, and the affected data is in an unknown state.
+ * - `no-space`: the disk is full. No data was lost.
+ * - `no-descriptors`: the process has too many open files and sockets. No data was lost.
+ * - `unreadable`: a read failed, but the data may still be intact.
+ * - `corrupt`: acknowledged data or the structure of a file is damaged.
+ * - `locked`: another process is using the data directory.
+ * - `mismatch`: the data directory belongs to a different broker or cluster.
+ * - `exists`, `missing`: a file unexpectedly exists, or does not exist.
  */
 export type StorageFault =
   | 'io'
@@ -18,7 +23,10 @@ export type StorageFault =
   | 'exists'
   | 'missing'
 
-/** The error of a disk, with the file and, where one place is meant, the byte in it. */
+/**
+ * A storage failure. `fault` is the kind of error, `path` is the affected file or directory, and `position`
+ * is the byte offset, if known.
+ */
 export class StorageError extends Error {
   override readonly name = 'StorageError'
   readonly fault: StorageFault
@@ -31,7 +39,7 @@ export class StorageError extends Error {
     what: string,
     options: { position?: number; cause?: unknown } = {},
   ) {
-    const place = options.position === undefined ? path : `${path} at ${options.position}`
+    const place = options.position === undefined ? path : `${path} at byte ${options.position}`
     super(`${place}: ${what}`, options.cause === undefined ? {} : { cause: options.cause })
     this.fault = fault
     this.path = path

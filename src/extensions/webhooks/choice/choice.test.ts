@@ -151,16 +151,13 @@ describe('a choice of records', () => {
   })
 
   it.each<[ChoiceSettings, RegExp]>([
-    [{ event_types: ['in*voice'] }, /'in\*voice' is no event type/],
-    [{ event_types: ['invoice*'] }, /'invoice\*' is no event type/],
-    [{ filter: [{ header: 'a', path: '$.a', exists: true }] }, /either header or path/],
-    [{ filter: [{ exists: true }] }, /either header or path/],
-    [{ filter: [{ header: 'a' }] }, /condition about a asks nothing/],
-    [
-      { filter: [{ path: '$.items[*].id', exists: true }] },
-      /'\$\.items\[\*\]\.id' is no JSON path to one value/,
-    ],
-    [{ projection: { id: 'data.id' } }, /'data\.id' is no JSON path to one value/],
+    [{ event_types: ['in*voice'] }, /invalid event type 'in\*voice'/],
+    [{ event_types: ['invoice*'] }, /invalid event type 'invoice\*'/],
+    [{ filter: [{ header: 'a', path: '$.a', exists: true }] }, /exactly one of header and path/],
+    [{ filter: [{ exists: true }] }, /exactly one of header and path/],
+    [{ filter: [{ header: 'a' }] }, /condition on a has no operator/],
+    [{ filter: [{ path: '$.items[*].id', exists: true }] }, /invalid JSON path '\$\.items\[\*\]\.id'/],
+    [{ projection: { id: 'data.id' } }, /invalid JSON path 'data\.id'/],
   ])('%j is refused in words', (settings, problem) => {
     expect(hasShape(settings)).toBe(true)
     expect(Choice.of(settings)).toMatch(problem)

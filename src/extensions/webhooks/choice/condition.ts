@@ -30,13 +30,13 @@ type Test = (value: unknown) => boolean
 export function testOf(condition: Condition): ((record: LookedAt) => boolean) | string {
   const { header, path } = condition
   if ((header === undefined) === (path === undefined))
-    return 'a condition is about one thing: give either header or path'
+    return 'a filter condition must have exactly one of header and path'
   // A later release may know more: without it records would be sent that are not wanted.
   const unknown = Object.keys(condition).find((name) => !MEMBERS.has(name))
-  if (unknown !== undefined) return `no condition has ${unknown}`
+  if (unknown !== undefined) return `unknown field ${unknown} in a filter condition`
   const tests = testsOf(condition)
   if (tests.length === 0)
-    return `the condition about ${header ?? path} asks nothing: give in, not_in, exists, prefix, at_least or at_most`
+    return `the filter condition on ${header ?? path} has no operator: add in, not_in, exists, prefix, at_least or at_most`
   if (header !== undefined) return (record) => holds(tests, record.header(header))
   const parts = jsonPathOf(path!)
   if (parts === null) return pathProblem(path!)
@@ -45,7 +45,7 @@ export function testOf(condition: Condition): ((record: LookedAt) => boolean) | 
 
 /** The sentence for a text that is no path to one value. */
 export function pathProblem(path: string): string {
-  return `'${path}' is no JSON path to one value: give names and positions, as in $.data.items[0]['first name']`
+  return `invalid JSON path '${path}': select a single value by field names and array indexes, as in $.data.items[0]['first name']`
 }
 
 function holds(tests: readonly Test[], value: unknown): boolean {

@@ -9,7 +9,7 @@ const TEXT_MAX = 1_000
 const PATH: JsonSchema = {
   type: 'string',
   maxLength: TEXT_MAX,
-  description: 'A JSON path to one value, such as `$.data.items[0].id`.',
+  description: 'A JSON path that selects a single value, such as `$.data.items[0].id`.',
 }
 const VALUES: JsonSchema = {
   type: 'array',
@@ -19,7 +19,7 @@ const VALUES: JsonSchema = {
     type: ['string', 'number', 'boolean', 'null'],
     maxLength: TEXT_MAX,
     // Without a type: generated clients take any value then, where they would wrap each for the sake of four.
-    [DESCRIBED_AS]: { description: 'A text, a number, true, false or null.' },
+    [DESCRIBED_AS]: { description: 'A string, number, boolean or null.' },
   },
 }
 
@@ -29,30 +29,39 @@ const CONDITION: JsonSchema = {
       header: {
         type: 'string',
         maxLength: TEXT_MAX,
-        description: 'It is about the last header with this name.',
+        description: 'The record header to test. If the header is repeated, the last value is used.',
       },
       path: {
         ...PATH,
-        description: 'It is about the value there, such as `$.data.items[0].id`, in the JSON of a record.',
+        description: 'The JSON path of the field to test in the record value, such as `$.data.items[0].id`.',
       },
-      in: { ...VALUES, description: 'It is one of these.' },
-      not_in: { ...VALUES, description: 'It is none of these, or not there.' },
-      exists: { type: 'boolean', description: 'It is there; with `false`: it is not.' },
-      prefix: { type: 'string', maxLength: TEXT_MAX, description: 'It is a text that begins so.' },
+      in: { ...VALUES, description: 'Matches if the value equals one of these values.' },
+      not_in: { ...VALUES, description: 'Matches if the value is missing or equals none of these values.' },
+      exists: {
+        type: 'boolean',
+        description:
+          'If true, matches when the header or field is present. If false, matches when it is missing.',
+      },
+      prefix: {
+        type: 'string',
+        maxLength: TEXT_MAX,
+        description: 'Matches if the value is a string that starts with this prefix.',
+      },
       at_least: {
         type: 'number',
-        description: 'It is a number, or a text that shows one, and not below this.',
+        description:
+          'Matches if the value is a number or numeric string greater than or equal to this number.',
       },
       at_most: {
         type: 'number',
-        description: 'It is a number, or a text that shows one, and not above this.',
+        description: 'Matches if the value is a number or numeric string less than or equal to this number.',
       },
     },
     [],
   ),
   title: 'WebhookCondition',
   description:
-    'A condition about either a header or a path. All that it says has to be so. One about a path never holds where a record is no JSON, or over 1 MiB.',
+    'A filter condition on either a record header or a JSON path. All of its operators must match. A path condition never matches a record that is not JSON or is larger than 1 MiB.',
 }
 
 /** The members of a webhook's settings that say which records it gets, and what of them. */
@@ -63,13 +72,13 @@ export const CHOICE_MEMBERS: Readonly<Record<string, JsonSchema>> = {
     maxItems: VALUES_MAX,
     items: { type: 'string', minLength: 1, maxLength: TEXT_MAX },
     description:
-      'Only records of these types: `invoice.paid`, or `invoice.*` for all that begin so. The type is in the header `event-type` or `ce_type`, else in the member `type` of the JSON. All records if not said, or with `*`.',
+      'Deliver only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records.',
   },
   filter: {
     type: 'array',
     maxItems: CONDITIONS_MAX,
     items: CONDITION,
-    description: 'Only records for which all of these conditions hold; all records if not said.',
+    description: 'Deliver only records that match all of these conditions. Default: all records.',
   },
   projection: {
     type: 'object',
@@ -78,6 +87,6 @@ export const CHOICE_MEMBERS: Readonly<Record<string, JsonSchema>> = {
     propertyNames: { type: 'string', maxLength: TEXT_MAX },
     additionalProperties: PATH,
     description:
-      'The members of the JSON that is sent, each with the path to its value in the record, such as `{"id": "$.data.id"}`. Values that are not there are left out. Records are sent as they are if not said.',
+      'Builds a new JSON body by mapping each field name to a JSON path in the record, such as `{"id": "$.data.id"}`. Missing values are omitted. Default: the whole record value is sent.',
   },
 }

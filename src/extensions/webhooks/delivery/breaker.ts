@@ -79,7 +79,10 @@ export class Breaker {
 
   /** Notes that a request begins, for which there was room. */
   began(): BegunRequest {
-    assert(this.#state !== 'half_open', 'one probe at a time')
+    assert(
+      this.#state !== 'half_open',
+      'a half-open circuit breaker must have only one probe request in flight',
+    )
     if (this.#state === 'closed') return { generation: this.#generation, transition: null }
     this.#change('half_open')
     return { generation: this.#generation, transition: 'half_opened' }

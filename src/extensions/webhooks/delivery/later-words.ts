@@ -20,5 +20,7 @@ export function laterWords(definition: Definition): string | null {
     [retry?.profile, RETRY_PROFILES],
   ]
   const later = said.find(([word, known]) => word !== undefined && !known.includes(word))
-  return later === undefined ? rateProblem(definition) : `'${later[0]}' is none of ${later[1].join(', ')}`
+  return later === undefined
+    ? rateProblem(definition)
+    : `unsupported webhook setting '${later[0]}': this version supports ${later[1].join(', ')}`
 }

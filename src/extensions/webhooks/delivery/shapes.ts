@@ -14,27 +14,27 @@ export const RETRY: JsonSchema = {
         maxItems: 100,
         items: { type: 'integer', minimum: 0, maximum: PAUSE_MS_MAX },
         description:
-          'The pause after each attempt but the last, so that there is one attempt more than pauses; as `profile` says if not said.',
+          'The delay before each retry, in milliseconds. The number of entries is the number of retries. Overrides `profile`.',
       },
       profile: {
         type: 'string',
         enum: RETRY_PROFILES,
         description:
-          '`short`, the one if not said: again after 1, 2, 4, 8 and 16 seconds. `long`: after 5 seconds, 5 and 30 minutes, 2, 5, 10 and 10 hours.',
+          'A predefined retry schedule. `short` waits 1, 2, 4, 8 and 16 seconds. `long` waits 5 seconds, 5 minutes, 30 minutes, then 2, 5, 10 and 10 hours. Default: `short`.',
       },
       jitter: {
         type: 'number',
         minimum: 0,
         maximum: 1,
         description:
-          'The share by which chance makes each pause shorter or longer; 0.2 if not said, and with 0 pauses are exact.',
+          'The largest fraction by which each retry delay is randomly shortened or lengthened. Use 0 for exact delays. Default: 0.2.',
       },
     },
     [],
   ),
   title: 'WebhookRetry',
   description:
-    'When failed deliveries are tried again. A receiver that sends Retry-After is left alone for so long.',
+    'The retry schedule for failed deliveries. A `Retry-After` response header can lengthen a delay.',
 }
 
 /** When requests to the receiver of a webhook are held back. */
@@ -45,32 +45,33 @@ export const BREAKER: JsonSchema = {
         type: 'number',
         minimum: 0.01,
         maximum: 1,
-        description: 'The share of failures among the last requests at which it opens; 0.5 if not said.',
+        description:
+          'The fraction of recent requests that must fail to open the circuit breaker. Default: 0.5.',
       },
       window: {
         type: 'integer',
         minimum: 1,
         maximum: 1_000,
-        description: 'So many of the last requests are looked at; 20 if not said.',
+        description: 'The number of recent requests used to calculate the failure ratio. Default: 20.',
       },
       min_requests: {
         type: 'integer',
         minimum: 1,
         maximum: 1_000,
         description:
-          'It does not open before there were so many, and always when so many have failed one after the other; 10 if not said, `window` at most.',
+          'The minimum number of requests before the circuit breaker can open. This many consecutive failures always open it. Capped at `window`. Default: 10.',
       },
       open_ms: {
         type: 'integer',
         minimum: 100,
         maximum: HOUR_MS,
         description:
-          'The pause before one request is tried. It doubles each time that this one fails, up to ten times as long; 30 seconds if not said.',
+          'How long the circuit breaker stays open before a probe request, in milliseconds. The time doubles after each failed probe, up to ten times this value. Default: 30 seconds.',
       },
     },
     [],
   ),
   title: 'WebhookBreaker',
   description:
-    'When a receiver that fails is left alone. What is for it waits meanwhile, and uses up no attempts.',
+    'The circuit breaker stops requests to a failing receiver. While it is open, records wait and use no attempts.',
 }

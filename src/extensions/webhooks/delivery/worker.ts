@@ -205,7 +205,10 @@ export class WebhookWorker implements SystemWorker {
     if (reason !== null) {
       this.#end(id)
       const fields = { webhook: id, reason }
-      this.#around.logger.error('a webhook waits for a later release, which has taken it', fields)
+      this.#around.logger.error(
+        'webhook delivery stopped: the definition uses a setting from a newer Millrace version; upgrade this broker',
+        fields,
+      )
       return
     }
     if (this.#served.get(id)?.held !== held) this.#end(id)

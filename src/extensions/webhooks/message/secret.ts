@@ -16,7 +16,10 @@ type SecretKey =
 
 /** Makes a secret of 24 to 64 unpredictable bytes, which sender and receiver share. */
 export function newSecret(bytes: Buffer): string {
-  assert(bytes.length >= KEY_BYTES_MIN && bytes.length <= KEY_BYTES_MAX, 'a secret has 24 to 64 bytes')
+  assert(
+    bytes.length >= KEY_BYTES_MIN && bytes.length <= KEY_BYTES_MAX,
+    'a webhook secret must be 24 to 64 bytes long',
+  )
   return `whsec_${bytes.toString('base64')}`
 }
 
@@ -38,14 +41,15 @@ export function keyOf(secret: string): SecretKey | null {
  * do whose receivers know them. The secret is not in the words.
  */
 export function secretProblem(secret: string, mode: Mode): string | null {
-  if (mode === 'raw') return 'mode raw signs nothing: it takes no secret'
+  if (mode === 'raw') return 'mode raw does not sign requests: remove the secret or choose another mode'
   if (mode === 'github' || mode === 'stripe')
     return secret !== '' && secret.length <= FREE_SECRET_MAX
       ? null
-      : `a secret has 1 to ${FREE_SECRET_MAX} characters`
+      : `the webhook secret must be 1 to ${FREE_SECRET_MAX} characters long`
   if (keyOf(secret) !== null) return null
   if (secret.startsWith('whpk_'))
-    return 'whpk_… is a public key, for receivers: to sign, its secret key whsk_… is needed'
-  if (secret.startsWith('whsk_')) return 'behind whsk_ has to be an ed25519 key of 32 or 64 bytes in base64'
-  return `a secret is whsec_ and ${KEY_BYTES_MIN} to ${KEY_BYTES_MAX} bytes in base64, or an ed25519 key, whsk_…`
+    return 'a whpk_ key is a public key and can only verify signatures: use the matching whsk_ private key as the webhook secret'
+  if (secret.startsWith('whsk_'))
+    return 'invalid webhook secret: whsk_ must be followed by a base64-encoded Ed25519 key of 32 or 64 bytes'
+  return `invalid webhook secret: use whsec_ followed by ${KEY_BYTES_MIN} to ${KEY_BYTES_MAX} base64-encoded bytes, or whsk_ followed by an Ed25519 key`
 }

@@ -36,24 +36,26 @@ const TAKEN =
 export function settingsProblem({ mode, body, headers = {} }: MessageSettings): string | null {
   const isCloudEvent = mode === 'cloudevents_binary' || mode === 'cloudevents_structured'
   if (isCloudEvent && body === 'envelope')
-    return `body envelope is not for mode ${mode}: a CloudEvent has an envelope of its own`
+    return `the envelope body cannot be used with mode ${mode}, because a CloudEvent has its own envelope`
   const names = Object.keys(headers)
-  if (names.length > CUSTOM_HEADERS_MAX) return `there may be ${CUSTOM_HEADERS_MAX} headers at most`
+  if (names.length > CUSTOM_HEADERS_MAX)
+    return `a webhook can have at most ${CUSTOM_HEADERS_MAX} custom headers`
   const seen = new Set<string>()
   let byteCount = 0
   for (const name of names) {
     const value = headers[name]!
     const lower = name.toLowerCase()
-    if (!NAME.test(name)) return `'${name}' is no name of a header`
-    if (TAKEN.test(name)) return `the header ${name} is set for each request: it can't be chosen`
+    if (!NAME.test(name)) return `invalid HTTP header name '${name}'`
+    if (TAKEN.test(name)) return `header ${name} is reserved and cannot be a custom webhook header`
     if (isCloudEvent && lower === 'content-type')
-      return `the header ${name} can't be chosen with mode ${mode}: receivers know the form of a CloudEvent by it`
-    if (seen.has(lower)) return `the header ${name} is there twice`
+      return `header ${name} cannot be overridden in mode ${mode}, because it identifies the CloudEvents format`
+    if (seen.has(lower)) return `header ${name} is set more than once (header names are case-insensitive)`
     if (!VALUE.test(value))
-      return `the header ${name} needs a value of printable ASCII, without blanks around it`
+      return `the value of header ${name} must be printable ASCII with no leading or trailing whitespace`
     seen.add(lower)
     byteCount += name.length + value.length
   }
-  if (byteCount > CUSTOM_BYTES_MAX) return `the headers may have ${CUSTOM_BYTES_MAX} bytes at most`
+  if (byteCount > CUSTOM_BYTES_MAX)
+    return `custom webhook headers must not exceed ${CUSTOM_BYTES_MAX} bytes in total`
   return null
 }

@@ -69,10 +69,10 @@ describe('secrets', () => {
   })
 
   it.each([
-    ['whsec_', 'whsec_ and 24 to 64 bytes'],
-    [newSecret(Buffer.alloc(64)).replace('A', 'AAAA'), 'whsec_ and 24 to 64 bytes'],
-    ['whsec_not base64, but long enough to be one', 'whsec_ and 24 to 64 bytes'],
-    ['hush', 'whsec_ and 24 to 64 bytes'],
+    ['whsec_', 'whsec_ followed by 24 to 64 base64-encoded bytes'],
+    [newSecret(Buffer.alloc(64)).replace('A', 'AAAA'), 'whsec_ followed by 24 to 64 base64-encoded bytes'],
+    ['whsec_not base64, but long enough to be one', 'whsec_ followed by 24 to 64 base64-encoded bytes'],
+    ['hush', 'whsec_ followed by 24 to 64 base64-encoded bytes'],
     ['whsk_AAAA', '32 or 64 bytes'],
     [PUBLIC, 'a public key'],
   ])('%s is refused where receivers know Standard Webhooks, with words that help', (secret, problem) => {
@@ -84,7 +84,7 @@ describe('secrets', () => {
 
   it('are any text for GitHub and Stripe, and nothing where nobody signs', () => {
     expect(secretProblem(SECRET, 'standard')).toBeNull()
-    expect(secretProblem(SECRET, 'raw')).toContain('signs nothing')
+    expect(secretProblem(SECRET, 'raw')).toContain('does not sign requests')
     expect(secretProblem('', 'stripe')).toContain('1 to 500 characters')
   })
 })

@@ -81,7 +81,7 @@ interface KeyPair {
 export function newKeyPair(seed: Buffer): KeyPair {
   const secretKey = `whsk_${seed.toString('base64')}`
   const publicKey = publicKeyOf(secretKey)
-  assert(publicKey !== null, 'a seed has 32 bytes')
+  assert(publicKey !== null, 'an Ed25519 seed must be 32 bytes long')
   return { secretKey, publicKey }
 }
 

@@ -1,0 +1,188 @@
+import type { JsonSchema } from '../../base/http-route.ts'
+import { exactObject, NEXT_PAGE } from '../../base/json-shapes.ts'
+import { OTHER_EVENTS } from './attempt-log.ts'
+import { ATTEMPT_STATES } from './attempt-record.ts'
+import { COUNT, ID, TIME_OR_NONE, TOPIC } from './shapes.ts'
+
+const TIME: JsonSchema = {
+  type: 'string',
+  description: 'An RFC 3339 timestamp, such as `2026-12-24T18:00:00Z`.',
+}
+
+export const TRIAL: JsonSchema = {
+  ...exactObject(
+    {
+      event_type: { type: 'string', minLength: 1, maxLength: 200, default: 'test' },
+      body: {
+        description:
+          'The record value to send: any JSON value, or a string that is sent unchanged. Default: a sample event.',
+      },
+    },
+    [],
+  ),
+  title: 'WebhookTestRequest',
+  description: 'The test event to send to the receiver.',
+}
+
+const ANSWERED = {
+  status: {
+    type: 'integer',
+    description: "The receiver's HTTP status code. Omitted if there was no response.",
+  },
+  response: { type: 'string', description: "The first 1,024 bytes of the receiver's response body." },
+  error: {
+    type: 'string',
+    description: 'Why there was no response, such as `timeout` or `connection_refused`.',
+  },
+  duration_ms: {
+    type: 'number',
+    description: 'The time from the start of the request to the end of the response, in milliseconds.',
+  },
+} satisfies Readonly<Record<string, JsonSchema>>
+
+export const TRIED: JsonSchema = {
+  ...exactObject(
+    {
+      message: {
+        type: 'string',
+        description: 'The message ID of the test event, sent in the `webhook-id` header.',
+      },
+      state: {
+        type: 'string',
+        enum: ['delivered', 'failed', 'throttled', 'gone'],
+        description: 'The state that a real delivery attempt would have after this response.',
+      },
+      ...ANSWERED,
+    },
+    ['message', 'state', 'duration_ms'],
+  ),
+  title: 'WebhookTestResult',
+  description: 'The result of the test request, including any failure at the receiver.',
+}
+
+export const REPLAY: JsonSchema = {
+  ...exactObject(
+    {
+      topic: { ...TOPIC, description: 'Replay only records from this topic.' },
+      partition: { ...COUNT, description: 'Replay only records from this partition. Requires `topic`.' },
+      since: {
+        ...TIME,
+        description:
+          'The start of the time range, inclusive. With `status` or `messages` it applies to attempt times, and otherwise to record timestamps.',
+      },
+      until: { ...TIME, description: 'The end of the time range, exclusive.' },
+      from_offset: { ...COUNT, description: 'The first offset to replay. Requires `topic` and `partition`.' },
+      until_offset: {
+        ...COUNT,
+        description: 'The offset at which the replay stops, exclusive. Requires `topic` and `partition`.',
+      },
+      status: {
+        type: 'string',
+        enum: ['failed'],
+        description: 'Replay only records that were dead-lettered, or whose latest attempt failed.',
+      },
+      messages: {
+        type: 'array',
+        minItems: 1,
+        maxItems: 1_000,
+        items: { type: 'string', minLength: 1, maxLength: 255 },
+        description: 'Replay only these message IDs, as shown in the list of attempts.',
+      },
+    },
+    [],
+  ),
+  title: 'WebhookReplay',
+  description: 'Selects the records to deliver again. Replayed records keep their message IDs.',
+}
+
+export const REPLAYED: JsonSchema = {
+  ...exactObject({
+    offsets: {
+      ...COUNT,
+      description:
+        "The number of offsets selected for replay. Only records that match the webhook's filters are sent.",
+    },
+  }),
+  title: 'WebhookReplayResult',
+  description: 'The replay was accepted. Its records are delivered in the background.',
+}
+
+export const ATTEMPTS_QUERY: Readonly<Record<string, JsonSchema>> = {
+  state: {
+    type: 'string',
+    enum: [...ATTEMPT_STATES, ...OTHER_EVENTS],
+    description: 'Return only attempts in this state, or only events of this type.',
+  },
+  message: { type: 'string', maxLength: 255, description: 'Return only attempts for this message ID.' },
+  since: { ...TIME, description: 'Return only attempts at or after this RFC 3339 timestamp.' },
+  cursor: {
+    type: 'string',
+    pattern: '^\\d{0,16}$',
+    default: '',
+    description: 'The `next` value from the previous page.',
+  },
+  limit: {
+    type: 'integer',
+    minimum: 1,
+    maximum: 1_000,
+    default: 100,
+    description: 'The maximum number of attempts per page.',
+  },
+}
+
+const ATTEMPT: JsonSchema = {
+  ...exactObject(
+    {
+      type: {
+        type: 'string',
+        enum: ['attempt', ...OTHER_EVENTS],
+        description:
+          'The event type. `attempt`: a delivery attempt. `missed`: records were deleted before they were delivered. `breaker`: the circuit breaker opened or closed. `disabled`: the webhook was disabled.',
+      },
+      webhook: ID,
+      message: {
+        type: 'string',
+        description:
+          'The message ID, sent in the `webhook-id` header. It is the same for every attempt to deliver a record.',
+      },
+      topic: TOPIC,
+      partition: COUNT,
+      offset: COUNT,
+      attempt: { ...COUNT, description: 'The attempt number, starting at 1.' },
+      state: {
+        type: 'string',
+        enum: [...ATTEMPT_STATES, 'opened', 'closed'],
+        description:
+          'The result: `delivered`, `failed` (will be retried), `throttled` (postponed), `gone` (410 response) or `dead` (dead-lettered). Circuit breaker events use `opened` and `closed`.',
+      },
+      ...ANSWERED,
+      at: { ...TIME, description: 'When the attempt started or the event occurred.' },
+      next: { ...TIME_OR_NONE, description: 'When the next attempt is due, or null if none is scheduled.' },
+      count: {
+        ...COUNT,
+        description: 'For a `missed` event, the number of records that were deleted before delivery.',
+      },
+      reason: {
+        type: 'string',
+        description:
+          'For a `disabled` event, the cause: `gone` (410 response) or `failing` (requests failed for too long).',
+      },
+    },
+    ['type', 'webhook', 'at'],
+  ),
+  title: 'WebhookAttempt',
+  description: "A delivery attempt, or another event in the webhook's history.",
+}
+
+export const ATTEMPTS: JsonSchema = {
+  ...exactObject({
+    attempts: { type: 'array', items: ATTEMPT, description: 'The attempts and events, newest first.' },
+    next: {
+      ...NEXT_PAGE,
+      description:
+        'The `cursor` for the next page, or null on the last page. If few attempts match, a page can be empty even though more pages follow.',
+    },
+  }),
+  title: 'AttemptPage',
+  description: 'A page of delivery attempts.',
+}

@@ -1,0 +1,78 @@
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterEach, beforeEach, expect, it, type TestContext } from 'vitest'
+import { run } from '../support/child.ts'
+import { fetchGoClient, fetchJavaClient, NotFetchedError, SHORT } from '../support/client-generator.ts'
+import { findGo, findJava, findKcat, findPythonWith } from '../support/clients.ts'
+import { MemoryBroker } from '../support/memory-broker.ts'
+import { packageRoot } from '../support/package-root.ts'
+import { sayTo } from '../support/say.ts'
+import { testDirectory } from '../support/test-directory.ts'
+
+const page = readFileSync(join(packageRoot, 'docs/guides/connect.md'), 'utf8')
+const [, expected] = /^```text\n(.*?)^```/ms.exec(page)!
+const [, createTopic] = /^millrace (topic create .*)$/m.exec(page)!
+const python = findPythonWith('confluent_kafka', 'python3-confluent-kafka')
+const [java, go, kcat] = [findJava(), findGo(), findKcat()]
+/** A first run downloads the client, and for Go also compiles it. */
+const COLD_MS = 240_000
+// Inside the package, so that Node finds kafkajs.
+const directory = testDirectory(join(packageRoot, 'dist'))
+
+// Each program gets an empty broker, so it can only read the record that it produced itself.
+let broker: MemoryBroker
+beforeEach(async () => {
+  broker = await MemoryBroker.start({ 'group.initial.rebalance.delay.ms': '0' })
+  expect((await sayTo(broker.port, createTopic!)).exitCode).toBe(0)
+})
+afterEach(() => broker.stop())
+
+/** Saves the page's code block with this file name, pointed at the test broker. Returns its path. */
+function saveProgram(name: string): string {
+  const [, code] = new RegExp(`^\`\`\`\\w+ file=${name}\\n(.*?)^\`\`\``, 'ms').exec(page)!
+  const file = join(directory, name)
+  writeFileSync(file, code!.replaceAll('127.0.0.1:9092', `127.0.0.1:${broker.port}`))
+  return file
+}
+
+/** Skips the test if the client library cannot be downloaded. */
+async function orSkip<T>(fetching: Promise<T>, { skip }: TestContext): Promise<T> {
+  try {
+    return await fetching
+  } catch (error) {
+    if (error instanceof NotFetchedError) skip(error.message)
+    throw error
+  }
+}
+
+it('the Node.js program in docs/guides/connect.md produces and consumes', async () => {
+  expect((await run(process.execPath, [saveProgram('hello.mjs')])).stdout).toBe(expected)
+})
+
+it.skipIf(python.missing)(`the Python program produces and consumes, with ${python.title}`, async () => {
+  expect((await run(python.command ?? 'python3', [saveProgram('hello.py')])).stdout).toBe(expected)
+})
+
+it.skipIf(java.missing)(
+  `the Java program produces and consumes, with ${java.title}`,
+  { timeout: COLD_MS },
+  async (context) => {
+    const classPath = await orSkip(fetchJavaClient(), context)
+    expect((await run('java', [...SHORT, '-cp', classPath, saveProgram('Hello.java')])).stdout).toBe(expected)
+  },
+)
+
+// CI does not install Go, so this test is skipped without it even if all clients are required.
+it.skipIf(go.command === null)(
+  `the Go program produces and consumes, with ${go.title}`,
+  { timeout: COLD_MS },
+  async (context) => {
+    const options = await orSkip(fetchGoClient(), context)
+    const { stdout } = await run('go', ['run', saveProgram('main.go')], { ...options, timeoutMs: COLD_MS })
+    expect(stdout).toBe(expected)
+  },
+)
+
+it.skipIf(kcat.missing)(`the shell commands produce and consume, with ${kcat.title}`, async () => {
+  expect((await run('sh', ['-e', saveProgram('hello.sh')])).stdout).toBe(expected)
+})
