@@ -186,7 +186,7 @@ describe('the HTTP listener of a broker', () => {
     const { url, heard } = await serve()
     const io = ioWith(`${SECURE}\nhttp.url=${url}`, { 'ca.pem': AUTHORITY })
     await expect(new BrokerHttp(io, {}).askJson('GET', '/')).rejects.toThrow(
-      `${url}: its certificate is for another host (DNS:receiver.example)`,
+      `${url}: the broker's certificate is for a different host (DNS:receiver.example)`,
     )
     expect(heard).toEqual([])
   })

@@ -137,7 +137,7 @@ describe('a broker that cannot be reached', () => {
     const { exitCode, notes } = await say('topic', 'list', '--bootstrap', '127.0.0.1:1')
     expect(exitCode).toBe(4)
     expect(notes).toBe(
-      "error: cannot reach a broker: 127.0.0.1:1: connection refused: is the broker running? (start a broker with 'millrace start', or pass its address with --bootstrap HOST:PORT)",
+      "error: cannot reach a broker: 127.0.0.1:1: connection refused (start a broker with 'millrace start', or pass its address with --bootstrap HOST:PORT)",
     )
   })
 

@@ -102,7 +102,7 @@ describe('a command that waits', () => {
       await advertising(1)
       const { first, afterMs, exitCode } = await firstNote(words, input)
       expect(first).toMatch(
-        /^waiting: .*:1: connection refused: is the broker running? \(broker 1 has clients told that it is there: see advertised.listeners\)$/,
+        /^waiting: .*:1: connection refused \(broker 1 advertises this address; check its advertised.listeners\)$/,
       )
       expect(afterMs).toBeLessThanOrEqual(2_000)
       expect(exitCode).toBe(4)
@@ -131,7 +131,7 @@ describe('a command that waits', () => {
     })
     const { first, afterMs, exitCode } = await firstNote('produce t', ['x\n'])
     expect(first).toMatch(
-      /^waiting: cannot write to t \[0\]: the disk is full: look at the room on it, and at the broker’s log \(KAFKA_STORAGE_ERROR\)$/,
+      /^waiting: cannot write to t \[0\]: the disk is full; check the broker's free disk space and its log \(KAFKA_STORAGE_ERROR\)$/,
     )
     expect(afterMs).toBeLessThanOrEqual(2_000)
     expect(exitCode).toBe(1)
@@ -160,7 +160,7 @@ describe('a command that waits', () => {
   it('for a broker that does not answer says which, and what it was asked', async () => {
     await advertising(0, { Produce: () => new Promise(() => {}) })
     const { first, afterMs } = await firstNote('produce t', ['x\n'])
-    expect(first).toMatch(/^waiting: .* has not answered Produce yet: look at the broker's log$/)
+    expect(first).toMatch(/^waiting: .* has not responded to Produce yet: check the broker's log$/)
     expect(afterMs).toBeLessThanOrEqual(2_000)
   })
 })

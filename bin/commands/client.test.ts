@@ -49,7 +49,7 @@ describe('topic', () => {
     })
     expect(await say('topic create many --replication-factor 3')).toMatchObject({
       exitCode: 1,
-      notes: [expect.stringContaining('at most as many as there are brokers')],
+      notes: [expect.stringContaining('between 1 and the number of brokers')],
     })
     expect(await say('topic delete nosuch twice')).toMatchObject({
       exitCode: 3,

@@ -68,7 +68,7 @@ describe('log check', () => {
     const { exitCode, lines } = await check(fileSystem)
     expect(exitCode).toBe(1)
     expect(lines).toEqual([
-      `damaged: ${LOG} at byte ${second}: the batch fails its CRC check, behind offset 1 (acknowledged records are missing)`,
+      `damaged: ${LOG} at byte ${second}: the batch fails its CRC check, after offset 1 (acknowledged records are missing)`,
       expect.stringMatching(/9 batches, 18 records, .*: 1 damaged$/),
     ])
   })
@@ -81,7 +81,7 @@ describe('log check', () => {
     const { exitCode, lines } = await check(fileSystem)
     expect(exitCode).toBe(1)
     expect(lines[0]).toBe(
-      `torn: ${path} at byte ${length}: the file ends in the middle of a batch: a write that did not finish`,
+      `torn: ${path} at byte ${length}: the file ends in the middle of a batch: incomplete write`,
     )
   })
 
@@ -101,9 +101,11 @@ describe('log check', () => {
     const { exitCode, out } = await check(fileSystem)
     expect(exitCode).toBe(1)
     expect(out).toContain(
-      `stale: ${LOG.replace('.log', '.index')} at byte 0: it names position 1, where no batch begins`,
+      `stale: ${LOG.replace('.log', '.index')} at byte 0: an index entry points to byte 1, which is not the start of a batch`,
     )
-    expect(out).toContain('stale: /data/t-0/00000000000000000002.snapshot: no producer snapshot: truncated')
+    expect(out).toContain(
+      'stale: /data/t-0/00000000000000000002.snapshot: invalid producer snapshot: truncated',
+    )
   })
 
   it('tells what was not yet put behind the aborted transactions of the last segment from damage in an older one', async () => {

@@ -39,7 +39,7 @@ describe('a mistyped name', () => {
     expect(exitCode).toBe(3)
     expect([out, notes.length]).toEqual(['', 1])
     expect(notes[0]).toMatch(
-      /^error: cannot .*ordrs.*: there is no such topic.*: did you mean orders\? \(UNKNOWN_TOPIC_OR_PARTITION\)$/,
+      /^error: cannot .*ordrs.*: the topic or partition does not exist; did you mean orders\? \(UNKNOWN_TOPIC_OR_PARTITION\)$/,
     )
   })
 
@@ -55,13 +55,13 @@ describe('a mistyped name', () => {
     async (words) => {
       const { exitCode, notes } = await say(words)
       expect(exitCode).toBe(3)
-      expect(notes.join()).toMatch(/the group does not exist: did you mean readers\? \(GROUP_ID_NOT_FOUND\)$/)
+      expect(notes.join()).toMatch(/the group does not exist; did you mean readers\? \(GROUP_ID_NOT_FOUND\)$/)
     },
   )
 
   it('that comes near none is told how to go on', async () => {
     expect((await say('consume something-else')).notes).toEqual([
-      'error: cannot find topic something-else: the topic or partition does not exist: check the name, or create the topic (UNKNOWN_TOPIC_OR_PARTITION)',
+      'error: cannot find topic something-else: the topic or partition does not exist; check the name, or create the topic (UNKNOWN_TOPIC_OR_PARTITION)',
     ])
   })
 
@@ -113,7 +113,10 @@ describe('what is not there', () => {
     'a partition, %s: is told with those that there are',
     async (words) => {
       const { exitCode, notes } = await say(words, { input: ['x\n'] })
-      expect([exitCode, notes.at(-1)]).toEqual([2, 'error: topic orders has partition 0 only, not 5'])
+      expect([exitCode, notes.at(-1)]).toEqual([
+        2,
+        'error: partition 5 does not exist: topic orders has only partition 0',
+      ])
     },
   )
 

@@ -90,6 +90,6 @@ it('partition move says what is missing or wrong', async () => {
   })
   expect(await say('partition move one --to 9')).toMatchObject({
     exitCode: 1,
-    notes: [expect.stringMatching(/cannot move one \[0\]: There is no broker 9/)],
+    notes: [expect.stringMatching(/cannot reassign one \[0\]: Broker 9 is not registered/)],
   })
 })

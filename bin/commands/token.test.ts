@@ -60,6 +60,6 @@ it('says what is wrong', async () => {
     { token: string; password: string },
   ]
   expect((await say('token create', token, password, true)).notes).toEqual([
-    'error: cannot make a token: delegation token requests are not allowed on anonymous or token-authenticated connections: authenticate with a password or a certificate (DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)',
+    'error: cannot create a delegation token: delegation token requests are not allowed on anonymous or token-authenticated connections; authenticate with a password or a certificate (DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)',
   ])
 })

@@ -56,7 +56,7 @@ async function readParts(source: ByteSource, bytes: Buffer): Promise<Buffer> {
       else
         for (let read = 0; read < part.byteLength; ) {
           const count = await part.read(bytes.subarray(at, at + part.byteLength - read), read)
-          if (count === 0) throw new Error('the log is shorter than it was')
+          if (count === 0) throw new Error('the log file was truncated while it was being read')
           read += count
           at += count
         }

@@ -30,7 +30,10 @@ export class DescriptorBudget {
 
   /** The shares together are at most the capacity. */
   constructor(capacity: number, shares: DescriptorShares) {
-    assert(shares.log + shares.connection + shares.other <= capacity, 'shares are parts of the whole')
+    assert(
+      shares.log + shares.connection + shares.other <= capacity,
+      'file descriptor shares must not exceed the total capacity',
+    )
     this.capacity = capacity
     this.shares = shares
   }
@@ -88,7 +91,7 @@ export class DescriptorBudget {
 
   /** Gives back one that is closed. */
   release(kind: DescriptorKind): void {
-    assert(this.#used[kind] > 0, 'a descriptor is released once')
+    assert(this.#used[kind] > 0, 'a file descriptor must not be released twice')
     this.#used[kind]--
     this.#grant(kind)
     for (const other of Object.keys(this.#waiting) as DescriptorKind[]) if (other !== kind) this.#grant(other)

@@ -18,8 +18,8 @@ function shape(subject: Marks): number[][] {
 describe('Marks', () => {
   it('are made in order, at the end of the log', () => {
     const subject = marks([1, 0], [3, 10], [3, 10, 1])
-    expect(() => subject.append(mark(3, 20, 1))).toThrow('in order')
-    expect(() => subject.append(mark(4, 9))).toThrow('end of the log')
+    expect(() => subject.append(mark(3, 20, 1))).toThrow('in increasing order')
+    expect(() => subject.append(mark(4, 9))).toThrow('must not start before the previous one')
     subject.append(mark(4, 10))
     expect(subject.position(25)).toEqual({ term: 4, minor: 0, offset: 25 })
   })

@@ -33,7 +33,7 @@ export class Marks {
   #marks: Mark[]
 
   constructor(marks: readonly Mark[]) {
-    assert(marks.length > 0, 'a log has at least its first mark')
+    assert(marks.length > 0, 'a log must have at least one epoch marker')
     this.#marks = []
     for (const mark of marks) this.append(mark)
   }
@@ -61,8 +61,11 @@ export class Marks {
   append(mark: Mark): void {
     const last = this.#marks.at(-1)
     if (last !== undefined) {
-      assert(compareMarks(mark, last.term, last.minor) > 0, 'marks are made in order')
-      assert(mark.startOffset >= last.startOffset, 'a mark stands at the end of the log')
+      assert(compareMarks(mark, last.term, last.minor) > 0, 'epoch markers must be added in increasing order')
+      assert(
+        mark.startOffset >= last.startOffset,
+        'a new epoch marker must not start before the previous one',
+      )
     }
     this.#marks.push(mark)
   }
@@ -70,8 +73,11 @@ export class Marks {
   /** Puts a mark in the place of the last one, behind which there is no batch. */
   replaceLast(mark: Mark): void {
     const last = this.#marks.pop()
-    assert(last !== undefined && last.startOffset === mark.startOffset, 'a mark with batches stays')
-    assert(compareMarks(mark, last.term, last.minor) > 0, 'marks are made in order')
+    assert(
+      last !== undefined && last.startOffset === mark.startOffset,
+      'an epoch marker that has record batches must not be replaced',
+    )
+    assert(compareMarks(mark, last.term, last.minor) > 0, 'epoch markers must be added in increasing order')
     this.append(mark)
   }
 
@@ -141,8 +147,11 @@ export class Marks {
   /** Drops the marks after `position`, which the log contains. Marks at the same offset but before it stay. */
   truncateTo(position: LogPosition): void {
     const index = this.find(position.term, position.minor)
-    assert(index >= 0, 'a log is cut at a position that it contains')
-    assert(this.#marks[index]!.startOffset <= position.offset, 'a position lies behind its mark')
+    assert(index >= 0, 'a log must be truncated at a position that it contains')
+    assert(
+      this.#marks[index]!.startOffset <= position.offset,
+      'a log position must not precede the start of its epoch',
+    )
     this.#marks.length = index + 1
   }
 

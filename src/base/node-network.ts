@@ -90,7 +90,7 @@ function connected(
       reject(error)
     }
     const late = (): void =>
-      failed(Object.assign(new Error(`no answer from ${host}:${port}`), { code: 'ETIMEDOUT' }))
+      failed(Object.assign(new Error(`connection to ${host}:${port} timed out`), { code: 'ETIMEDOUT' }))
     socket.once('error', failed)
     socket.setTimeout(timeoutMs, late)
     socket.once(event, () => {

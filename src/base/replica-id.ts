@@ -20,7 +20,7 @@ export const FIRST_GENERATION = 0
 /** The name of a copy in a broker's data directory. Without a directory id it is one of before clusters, of which a partition has one. */
 export function replicaIdOf(node: number, directoryId: Uuid | null, generation: number): ReplicaId {
   if (directoryId !== null) return `${node}.${uuidToString(directoryId)}.${generation}`
-  assert(generation === FIRST_GENERATION, 'a replica that is added later has a directory')
+  assert(generation === FIRST_GENERATION, 'a replica added after partition creation must have a directory id')
   return String(node)
 }
 

@@ -53,7 +53,7 @@ export function lackingOf(may: May, rights: Iterable<Right>): Right | null {
 /** A right that is lacking, as a sentence that says nothing of whether there is such a resource. */
 export function lackText({ principal }: Caller, { operation, type, name }: Right): string {
   const { name: user, scope } = principal
-  const named = scope === null ? user : `this API key of ${user}`
-  const who = principal === ANONYMOUS ? 'whoever does not say who they are' : named
-  return `${who} lacks the right '${operation}' on the ${type} ${name}`
+  const named = scope === null ? user : `this API key of user ${user}`
+  const who = principal === ANONYMOUS ? 'an unauthenticated client' : named
+  return `${who} does not have the '${operation}' permission on ${type} ${name}`
 }

@@ -19,6 +19,6 @@ export async function hasRules(cluster: Cluster, principal: string): Promise<boo
     permissionType: ANY,
   }
   const answer = await cluster.retrying({}, () => cluster.any('DescribeAcls', filter))
-  throwOnError(answer.errorCode, 'list the rules', answer.errorMessage)
+  throwOnError(answer.errorCode, 'list ACLs', answer.errorMessage)
   return answer.resources.length > 0
 }

@@ -53,9 +53,13 @@ export class BrokerPool {
   async connection(nodeId: number, lane: Lane = 'main'): Promise<Connection> {
     const address = this.#addresses.get(nodeId)
     if (address === undefined)
-      throw new ConnectionError({ host: `broker ${nodeId}`, port: 0 }, 'no such broker is known', {
-        sent: false,
-      })
+      throw new ConnectionError(
+        { host: `broker ${nodeId}`, port: 0 },
+        'this broker id is not in the cluster metadata',
+        {
+          sent: false,
+        },
+      )
     const key = `${nodeId}/${lane}`
     let opening = this.#connections.get(key)
     if (opening === undefined) {
@@ -111,7 +115,7 @@ export class BrokerPool {
       if (!(error instanceof ConnectionError) || error.sent || isOurs || this.#closed) throw error
       throw new ConnectionError(
         address,
-        `${error.reason} (broker ${nodeId} has clients told that it is there: see advertised.listeners)`,
+        `${error.reason} (broker ${nodeId} advertises this address; check its advertised.listeners)`,
         { sent: false, cause: error.cause },
       )
     }

@@ -13,14 +13,14 @@ export interface Subject {
 }
 
 /**
- * The error that a broker answered. `name` is Kafka's name of `code`; the message says what was tried, why not in the
- * broker's words or, where it has none, in ours, and what to do about it.
+ * An error response from a broker. `code` is the Kafka error code, and `name` is its name, such as
+ * `TOPIC_ALREADY_EXISTS`. `retriable` is true if the same call may succeed later.
  */
 export class KafkaError extends ClientError {
   readonly code: number
   override readonly name: string
   readonly retriable: boolean
-  /** The thing that the broker was asked about; null where that is not one thing with a name. */
+  /** The topic, group or other resource that the request referred to, or null if there was no single one. */
   readonly subject: Subject | null
   readonly #attempted: string
   readonly #brokerMessage: string | null
@@ -41,8 +41,8 @@ export class KafkaError extends ClientError {
     this.#brokerMessage = brokerMessage
   }
 
-  /** The same error with other words on what to do about it. */
-  advising(todo: string): KafkaError {
+  /** Returns a copy of this error whose message suggests a different fix. */
+  withHint(todo: string): KafkaError {
     return new KafkaError(this.code, this.#attempted, {
       brokerMessage: this.#brokerMessage,
       ...(this.subject === null ? {} : { subject: this.subject }),
@@ -140,127 +140,142 @@ interface Advice {
 
 const ADVICE: Readonly<Record<string, Advice>> = {
   UNKNOWN_TOPIC_OR_PARTITION: {
-    why: 'there is no such topic or partition',
+    why: 'the topic or partition does not exist',
     todo: 'check the name, or create the topic',
     isEnough: true,
   },
-  UNKNOWN_TOPIC_ID: { why: 'the topic was deleted, or deleted and created anew', todo: 'look it up again' },
-  LEADER_NOT_AVAILABLE: {
-    why: 'the partition has no leader at the moment',
-    todo: 'try again, or see whether its brokers run',
+  UNKNOWN_TOPIC_ID: {
+    why: 'the topic was deleted, and possibly recreated',
+    todo: 'refresh the metadata and try again',
   },
-  NOT_LEADER_OR_FOLLOWER: { why: 'leadership has moved', todo: 'try again' },
+  LEADER_NOT_AVAILABLE: {
+    why: 'the partition has no leader right now',
+    todo: 'try again, or check that its brokers are running',
+  },
+  NOT_LEADER_OR_FOLLOWER: { why: 'the partition has a new leader', todo: 'try again' },
   TOPIC_ALREADY_EXISTS: {
-    why: 'a topic of that name is there already',
+    why: 'the topic already exists',
     todo: 'choose another name, or delete the topic first',
     isEnough: true,
   },
   INVALID_TOPIC_EXCEPTION: {
-    why: 'a topic name is 1 to 249 of the characters a-z A-Z 0-9 . _ - and neither . nor ..',
+    why: 'a topic name must be 1 to 249 characters from a-z A-Z 0-9 . _ - and must not be . or ..',
   },
-  INVALID_PARTITIONS: { why: 'there must be at least 1 partition, and not fewer than there are' },
+  INVALID_PARTITIONS: { why: 'the partition count must be at least 1 and cannot be reduced' },
   INVALID_REPLICATION_FACTOR: {
-    why: 'there are not as many brokers as that',
-    todo: 'ask for at least 1 replica and at most as many as there are brokers',
+    why: 'the replication factor is invalid',
+    todo: 'use a replication factor between 1 and the number of brokers',
   },
-  INVALID_CONFIG: { why: 'a configuration name or value is not known or not allowed' },
-  OFFSET_OUT_OF_RANGE: { why: 'the offset is not in the log', todo: 'start from the beginning or the end' },
+  INVALID_CONFIG: { why: 'a config name or value is invalid' },
+  OFFSET_OUT_OF_RANGE: {
+    why: 'the offset is out of range',
+    todo: 'start from the earliest or latest offset',
+  },
   MESSAGE_TOO_LARGE: {
-    why: 'the topic takes no record of that size',
-    todo: 'send a smaller record, or raise max.message.bytes of the topic',
+    why: 'the record is too large for the topic',
+    todo: "send a smaller record, or raise the topic's max.message.bytes",
   },
-  RECORD_LIST_TOO_LARGE: { why: 'these are too many bytes at once', todo: 'send fewer' },
+  RECORD_LIST_TOO_LARGE: { why: 'the batch is too large', todo: 'send fewer records per batch' },
   INVALID_RECORD: {
-    why: 'a record broke a rule of the topic; a compacted topic takes no record without a key',
+    why: 'a record failed validation (for example, records in a compacted topic must have a key)',
   },
-  INVALID_TIMESTAMP: { why: 'the timestamp is too far from the broker’s clock', todo: 'correct it' },
+  INVALID_TIMESTAMP: {
+    why: "the record timestamp is too far from the broker's clock",
+    todo: "check the timestamp and the client's clock",
+  },
   NOT_ENOUGH_REPLICAS: {
-    why: 'too few replicas are in sync',
-    todo: 'bring brokers back, or lower min.insync.replicas',
+    why: 'there are too few in-sync replicas',
+    todo: 'restart the offline brokers, or lower min.insync.replicas',
   },
   NOT_ENOUGH_REPLICAS_AFTER_APPEND: {
-    why: 'the record was written, but too few replicas have it',
-    todo: 'bring brokers back before relying on it',
+    why: 'the record was written, but to too few in-sync replicas',
+    todo: 'restart the offline brokers before relying on the record',
   },
   COORDINATOR_NOT_AVAILABLE: { why: 'the coordinator is starting or moving', todo: 'try again' },
   COORDINATOR_LOAD_IN_PROGRESS: { why: 'the coordinator is loading', todo: 'try again' },
   NOT_COORDINATOR: { why: 'the coordinator has moved', todo: 'try again' },
-  GROUP_ID_NOT_FOUND: { why: 'there is no such group', todo: 'check the name', isEnough: true },
+  GROUP_ID_NOT_FOUND: { why: 'the group does not exist', todo: 'check the name', isEnough: true },
   TRANSACTIONAL_ID_NOT_FOUND: {
-    why: 'there is no such transactional id',
+    why: 'the transactional id does not exist',
     todo: 'check the name',
     isEnough: true,
   },
-  RESOURCE_NOT_FOUND: { why: 'there is no such user', todo: 'check the name', isEnough: true },
-  CONCURRENT_TRANSACTIONS: { why: 'the transaction is being ended at this moment', todo: 'try again' },
+  RESOURCE_NOT_FOUND: { why: 'the user does not exist', todo: 'check the name', isEnough: true },
+  CONCURRENT_TRANSACTIONS: { why: 'the previous transaction is still completing', todo: 'try again' },
   TRANSACTION_COORDINATOR_FENCED: {
-    why: 'another coordinator has taken the transaction over',
-    todo: 'look again',
+    why: 'another coordinator has taken over the transaction',
+    todo: "check the transaction's current state",
   },
-  INVALID_PRODUCER_EPOCH: { why: 'the producer has moved on', todo: 'look again' },
-  NON_EMPTY_GROUP: { why: 'the group has members', todo: 'stop its consumers first' },
-  GROUP_SUBSCRIBED_TO_TOPIC: { why: 'the group still reads the topic', todo: 'stop its consumers first' },
-  UNKNOWN_MEMBER_ID: { why: 'the group has dropped this member', todo: 'join again' },
+  INVALID_PRODUCER_EPOCH: { why: 'the producer epoch is stale', todo: "check the producer's current state" },
+  NON_EMPTY_GROUP: { why: 'the group has active members', todo: 'stop its consumers first' },
+  GROUP_SUBSCRIBED_TO_TOPIC: {
+    why: 'the group is still subscribed to the topic',
+    todo: 'stop its consumers first',
+  },
+  UNKNOWN_MEMBER_ID: { why: 'this consumer is no longer a member of the group', todo: 'rejoin the group' },
   INCONSISTENT_GROUP_PROTOCOL: {
     why: 'the members of the group have no assignor in common',
     todo: 'use another group name',
   },
   TOPIC_AUTHORIZATION_FAILED: {
-    why: 'this user may not do that with the topic',
-    todo: 'have it allowed (millrace acl add)',
+    why: 'the user is not authorized for this operation on the topic',
+    todo: "grant access with 'millrace acl add'",
   },
   GROUP_AUTHORIZATION_FAILED: {
-    why: 'this user may not do that with the group',
-    todo: 'have it allowed (millrace acl add)',
+    why: 'the user is not authorized for this operation on the group',
+    todo: "grant access with 'millrace acl add'",
   },
   CLUSTER_AUTHORIZATION_FAILED: {
-    why: 'this user may not do that with the cluster',
-    todo: 'have it allowed (millrace acl add)',
+    why: 'the user is not authorized for this operation on the cluster',
+    todo: "grant access with 'millrace acl add'",
   },
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED: {
-    why: 'this user may not do that with the transactional id',
-    todo: 'have it allowed (millrace acl add)',
+    why: 'the user is not authorized for this operation on the transactional id',
+    todo: "grant access with 'millrace acl add'",
   },
   DELEGATION_TOKEN_AUTHORIZATION_FAILED: {
-    why: 'this user may make no tokens for others',
-    todo: 'have create-tokens allowed for that user (millrace acl add)',
+    why: 'the user is not authorized to create delegation tokens for other users',
+    todo: "grant create-tokens on the token's owner with 'millrace acl add'",
   },
   DELEGATION_TOKEN_AUTH_DISABLED: {
-    why: 'the broker has no secret to make tokens with',
-    todo: 'set delegation.token.secret.key, the same on all brokers',
+    why: 'delegation tokens are not enabled on the broker',
+    todo: 'set the same delegation.token.secret.key on all brokers',
   },
   DELEGATION_TOKEN_REQUEST_NOT_ALLOWED: {
-    why: 'tokens are for who has logged in, and not by a token',
-    todo: 'log in by a password or a certificate',
+    why: 'delegation token requests are not allowed on anonymous or token-authenticated connections',
+    todo: 'authenticate with a password or a certificate',
   },
   DELEGATION_TOKEN_OWNER_MISMATCH: {
-    why: 'the token is of somebody else',
-    todo: 'ask its owner, or one of its renewers',
+    why: 'the delegation token belongs to another user',
+    todo: 'authenticate as its owner or one of its renewers',
   },
-  DELEGATION_TOKEN_EXPIRED: { why: 'the token has expired', todo: 'make another one' },
+  DELEGATION_TOKEN_EXPIRED: { why: 'the delegation token has expired', todo: 'create a new token' },
   TOPIC_DELETION_DISABLED: {
-    why: 'the broker lets nobody delete topics',
-    todo: 'set delete.topic.enable=true on it',
+    why: 'topic deletion is disabled',
+    todo: 'set delete.topic.enable=true on the broker',
   },
-  SASL_AUTHENTICATION_FAILED: { why: 'the broker does not know this user', todo: 'check name and password' },
+  SASL_AUTHENTICATION_FAILED: { why: 'authentication failed', todo: 'check the user name and password' },
   ILLEGAL_SASL_STATE: {
-    why: 'the broker wants no login there',
-    todo: 'leave it out, or choose another port',
+    why: 'this listener does not use SASL authentication',
+    todo: 'connect without credentials, or use a SASL listener',
   },
   UNSUPPORTED_SASL_MECHANISM: {
-    why: 'the broker has not enabled the mechanism',
-    todo: 'choose one that it has',
+    why: 'the SASL mechanism is not enabled on the broker',
+    todo: 'use an enabled mechanism',
   },
-  POLICY_VIOLATION: { why: 'the broker’s policy forbids it', todo: 'ask for something that it allows' },
+  POLICY_VIOLATION: {
+    why: 'the request violates a broker policy',
+    todo: "change the request to comply with the broker's limits and policies",
+  },
   KAFKA_STORAGE_ERROR: {
     why: 'the broker cannot write to its disk',
-    todo: 'look at the room on it, and at the broker’s log',
+    todo: "check the broker's free disk space and its log",
   },
   REQUEST_TIMED_OUT: {
-    why: 'the broker did not finish in time, and may yet',
-    todo: 'look before trying again',
+    why: 'the request timed out on the broker and may still complete',
+    todo: 'check the result before retrying',
   },
-  THROTTLING_QUOTA_EXCEEDED: { why: 'a quota is used up', todo: 'wait and try again' },
+  THROTTLING_QUOTA_EXCEEDED: { why: 'a quota was exceeded', todo: 'wait and try again' },
 }
 
 /** The message of an error, with each thing once: the broker's words, where it has some, stand in place of ours. */
@@ -276,5 +291,5 @@ function explain(
   const why = said !== '' ? said : advice?.why
   if (why === undefined) return `cannot ${attempted}: ${name} [${code}]`
   const todo = wanted ?? advice?.todo
-  return `cannot ${attempted}: ${why}${todo === undefined ? '' : `: ${todo}`} (${name})`
+  return `cannot ${attempted}: ${why}${todo === undefined ? '' : `; ${todo}`} (${name})`
 }

@@ -159,7 +159,7 @@ export function metadataVoters(cluster: Cluster): Promise<readonly number[]> {
     const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
     const answer = await cluster.controller('DescribeQuorum', { topics })
     const quorum = answer.topics[0]?.partitions[0]
-    throwOnError(quorum?.errorCode ?? answer.errorCode, 'describe the voters of the metadata')
+    throwOnError(quorum?.errorCode ?? answer.errorCode, 'describe the metadata quorum')
     return quorum?.currentVoters.map(({ replicaId }) => replicaId) ?? []
   })
 }

@@ -242,7 +242,7 @@ export class Cluster {
   async #loadTopic(name: string): Promise<TopicMetadata> {
     const answer = await this.#askMetadata(await this.#pool.anyConnection(), [name])
     const topic = answer.topics.find((entry) => entry.name === name)
-    if (topic === undefined) throw new BadAnswerError(`the broker's metadata does not mention topic ${name}`)
+    if (topic === undefined) throw new BadAnswerError(`the broker's metadata is missing topic ${name}`)
     return topicMetadataOf(topic)
   }
 
@@ -256,7 +256,7 @@ export class Cluster {
       topics: names === null ? null : names.map((name) => ({ ...defaultMetadataRequestTopic(), name })),
       allowAutoTopicCreation,
     })
-    throwOnError(answer.errorCode, 'ask for metadata')
+    throwOnError(answer.errorCode, 'fetch metadata')
     if (answer.brokers.length > 0) {
       const own = this.#own
       this.#pool.update(
@@ -279,7 +279,7 @@ export class Cluster {
     })
     const subject = `${keyType === COORDINATOR_OF_GROUP ? 'group' : 'transaction'} ${key}`
     const found = batched ? answer.coordinators.find((entry) => entry.key === key) : answer
-    if (found === undefined) throw new BadAnswerError(`the broker's answer does not mention ${subject}`)
+    if (found === undefined) throw new BadAnswerError(`the broker's response is missing ${subject}`)
     throwOnError(found.errorCode, `find the coordinator of ${subject}`, found.errorMessage)
     if (!this.nodeIds.includes(found.nodeId)) await this.#askMetadata(connection, [])
     return found.nodeId

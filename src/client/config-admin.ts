@@ -138,7 +138,7 @@ function checkResult(
   resource: ConfigResource,
   verb: 'read' | 'change',
 ): void {
-  if (result === undefined) throw new BadAnswerError(`the broker's answer leaves out ${label(resource)}`)
+  if (result === undefined) throw new BadAnswerError(`the broker's response is missing ${label(resource)}`)
   throwOnError(result.errorCode, `${verb} the configuration of ${label(resource)}`, result.errorMessage, {
     kind: resource.kind,
     name: resource.name,

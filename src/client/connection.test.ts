@@ -79,9 +79,11 @@ describe('version negotiation', () => {
     broker.versions = { Metadata: [90, 95] }
     const connection = await connectTo(broker)
     expect(() => connection.versionOf('Metadata')).toThrow(
-      new UnsupportedError('the broker has Metadata 90 to 95; this client has 0 to 13'),
+      new UnsupportedError(
+        'the broker supports Metadata versions 90 to 95, but this client supports 0 to 13',
+      ),
     )
-    expect(() => connection.versionOf('Fetch')).toThrow('the broker does not have Fetch')
+    expect(() => connection.versionOf('Fetch')).toThrow('the broker does not support the Fetch API')
     expect(connection.supports('Metadata')).toBe(false)
   })
 
@@ -111,8 +113,8 @@ describe('version negotiation', () => {
 
   it.each([
     ['HTTP/1.1 400 Bad Request\r\n\r\n', 'speaks HTTP'],
-    ['SSH-2.0-OpenSSH_10.0\r\n', 'sent a frame of 1397966893 bytes'],
-    ['\x15\x03\x03\x00\x02\x02\x28', 'speaks TLS, and this client does not'],
+    ['SSH-2.0-OpenSSH_10.0\r\n', 'sent an invalid frame size of 1397966893 bytes'],
+    ['\x15\x03\x03\x00\x02\x02\x28', 'the listener requires TLS, but this client connected without TLS'],
   ])('refuses a peer that does not speak the protocol: %j', async (greeting, fault) => {
     const server = createServer((socket) => socket.end(greeting))
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -163,7 +165,7 @@ describe('requests', () => {
         status: 'rejected',
         reason: {
           name: 'TimeoutError',
-          message: expect.stringMatching(/: no answer to Metadata within 100 ms$/),
+          message: expect.stringMatching(/: no response to Metadata within 100 ms$/),
         },
       })
     await expect(connection.request('Heartbeat', defaultHeartbeatRequest())).rejects.toMatchObject({
@@ -188,7 +190,7 @@ describe('requests', () => {
     const broker = await brokerWith({ Metadata: () => ({ raw: Buffer.from([0, 0, 0, 99, 0]) }) })
     const connection = await connectTo(broker)
     await expect(connection.request('Metadata', defaultMetadataRequest())).rejects.toThrow(
-      new BadAnswerError("the broker's answer to Metadata is malformed: it answers request 99, not 2"),
+      new BadAnswerError("the broker's response to Metadata is malformed: got correlation id 99, expected 2"),
     )
     expect(connection.closedBy).toBeInstanceOf(BadAnswerError)
   })
@@ -220,7 +222,7 @@ describe('connecting', () => {
     const { address } = broker
     await broker.close()
     await expect(openNegotiated(options(address))).rejects.toThrow(
-      `127.0.0.1:${address.port}: connection refused: nothing listens there`,
+      `127.0.0.1:${address.port}: connection refused`,
     )
   })
 

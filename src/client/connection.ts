@@ -143,11 +143,11 @@ export class Connection {
   versionOf(api: ApiName, versionMax = Number.POSITIVE_INFINITY): number {
     const own = API_TABLE[api]
     const theirs = this.#versions.get(own.key)
-    if (theirs === undefined) throw new UnsupportedError(`the broker does not have ${api}`)
+    if (theirs === undefined) throw new UnsupportedError(`the broker does not support the ${api} API`)
     const version = Math.min(own.versionMax, theirs.max, versionMax)
     if (version < Math.max(own.versionMin, theirs.min))
       throw new UnsupportedError(
-        `the broker has ${api} ${theirs.min} to ${theirs.max}; this client has ${own.versionMin} to ${Math.min(own.versionMax, versionMax)}`,
+        `the broker supports ${api} versions ${theirs.min} to ${theirs.max}, but this client supports ${own.versionMin} to ${Math.min(own.versionMax, versionMax)}`,
       )
     return version
   }
@@ -196,14 +196,14 @@ export class Connection {
         fail: reject,
         timer: this.#options.environment.setTimer(timeoutMs, () =>
           this.#fail(
-            new TimeoutError(`${formatAddress(this.address)}: no answer to ${api} within ${timeoutMs} ms`),
+            new TimeoutError(`${formatAddress(this.address)}: no response to ${api} within ${timeoutMs} ms`),
           ),
         ),
       }
       this.#options.obstacles?.meet(
         pending,
         UNANSWERED[api] ??
-          `${formatAddress(this.address)} has not answered ${api} yet: look at the broker's log`,
+          `${formatAddress(this.address)} has not responded to ${api} yet: check the broker's log`,
       )
       this.#inTurn(options, () => {
         this.#pending.push(pending)
@@ -255,7 +255,7 @@ export class Connection {
       return encodeRequest(table, version, correlationId, this.#options.clientId, body)
     } catch (error) {
       if (error instanceof UnwritableError)
-        throw new UnsupportedError(`${error.message}; the broker has no newer version of ${api}`, {
+        throw new UnsupportedError(`${error.message}; the broker supports no newer version of ${api}`, {
           cause: error,
         })
       throw error
@@ -308,7 +308,9 @@ export class Connection {
     try {
       const answered = new Reader(frame).int32()
       if (answered !== pending?.correlationId)
-        throw new MalformedError(`it answers request ${answered}, not ${pending?.correlationId ?? 'any'}`)
+        throw new MalformedError(
+          `got correlation id ${answered}, expected ${pending?.correlationId ?? 'no response'}`,
+        )
       pending.answer(frame)
       this.#pending.shift()
       this.#isServed ||= pending.description !== 'ApiVersions'
@@ -316,7 +318,7 @@ export class Connection {
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
       const subject = pending === undefined ? '' : ` to ${pending.description}`
-      this.#fail(new BadAnswerError(`the broker's answer${subject} is malformed: ${error.message}`))
+      this.#fail(new BadAnswerError(`the broker's response${subject} is malformed: ${error.message}`))
     }
   }
 
@@ -324,9 +326,10 @@ export class Connection {
   #closedByBroker(): ConnectionError {
     const reason = 'the broker closed the connection'
     const first = this.#isServed ? undefined : this.#pending[0]?.description
-    const wanted = first === 'ApiVersions' && !this.#options.ssl ? 'TLS' : first === 'Metadata' && 'a login'
+    const wanted =
+      first === 'ApiVersions' && !this.#options.ssl ? 'TLS' : first === 'Metadata' && 'authentication'
     if (!wanted) return new ConnectionError(this.address, reason, { sent: true })
-    return new SecurityError(this.address, `${reason} at once: it may want ${wanted}`, {
+    return new SecurityError(this.address, `${reason} immediately: the listener may require ${wanted}`, {
       sent: true,
       isLasting: false,
     })
@@ -353,8 +356,8 @@ export class Connection {
 
 /** Requests that wait for others by their nature. */
 const UNANSWERED: Partial<Record<ApiName, string>> = {
-  JoinGroup: 'the group gathers its members: one that does not come holds the others up',
-  SyncGroup: 'the leader of the group has not shared out the partitions yet',
+  JoinGroup: 'the group is rebalancing and is waiting for all members to rejoin',
+  SyncGroup: 'the group leader has not assigned the partitions yet',
 }
 
 function unsent(address: Address, cause: ClientError): ConnectionError {
@@ -368,13 +371,13 @@ const TLS_ALERT = 0x1503
 
 function badSize(address: Address, size: number): ClientError {
   if (size >>> 16 === TLS_ALERT)
-    return new SecurityError(address, 'speaks TLS, and this client does not', {
+    return new SecurityError(address, 'the listener requires TLS, but this client connected without TLS', {
       sent: true,
       isLasting: true,
     })
   const fault =
     size === HTTP_SIZE
-      ? 'speaks HTTP: clients of Kafka have another port, which is 9092 if nobody has chosen one'
-      : `sent a frame of ${size} bytes: it does not speak the Kafka protocol`
+      ? 'is an HTTP port: use the Kafka port instead (default: 9092)'
+      : `does not appear to be a Kafka listener: it sent an invalid frame size of ${size} bytes`
   return new BadAnswerError(`${formatAddress(address)} ${fault}`)
 }

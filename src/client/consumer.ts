@@ -171,7 +171,9 @@ export class Consumer {
     if (usesZstd(fetched.bytes)) await loadCompression()
     const { records, nextOffset } = decodeFetched(fetched, reading.offset)
     if (nextOffset === reading.offset && fetched.bytes.length > 0)
-      throw new BadAnswerError(`the broker sent no whole batch of ${reading.topic} [${reading.partition}]`)
+      throw new BadAnswerError(
+        `the fetch response for ${reading.topic} [${reading.partition}] contains no complete record batch`,
+      )
     reading.fetched = null
     reading.offset = nextOffset
     this.#fetchIdle()
@@ -253,7 +255,7 @@ export class Consumer {
   #take(reading: Reading, nodeId: number, outcome: FetchOutcome | undefined): void {
     const { topic, partition } = reading
     if (outcome === undefined) {
-      this.#failed(reading, new BadAnswerError(`the broker's answer leaves out ${topic} [${partition}]`))
+      this.#failed(reading, new BadAnswerError(`the broker's response is missing ${topic} [${partition}]`))
     } else if (
       outcome.errorCode === ERROR_CODES.OFFSET_OUT_OF_RANGE &&
       this.#options.whenOutOfRange !== 'fail'

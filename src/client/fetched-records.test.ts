@@ -58,7 +58,7 @@ describe('fetched batches', () => {
     const bytes = batch(0, ['a'])
     bytes[bytes.length - 1]! ^= 1
     expect(() => decodeFetched(fetched(bytes), 0)).toThrow(
-      'a batch of t [0] at offset 0 is damaged (wrong CRC)',
+      'a record batch in t [0] at offset 0 is corrupt (CRC mismatch)',
     )
   })
 

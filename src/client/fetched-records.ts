@@ -40,8 +40,9 @@ export function decodeFetched(fetched: FetchedBytes, offset: number): DecodedFet
     const fault = checkBatchShape(bytes, position, bytes.length)
     if (fault === 'truncated') break
     const at = `${topic} [${partition}] at offset ${nextOffset}`
-    if (fault !== null) throw new BadAnswerError(`a batch of ${at} is damaged (${fault})`)
-    if (!checkBatchCrc(bytes, position)) throw new BadAnswerError(`a batch of ${at} is damaged (wrong CRC)`)
+    if (fault !== null) throw new BadAnswerError(`a record batch in ${at} is corrupt (${fault})`)
+    if (!checkBatchCrc(bytes, position))
+      throw new BadAnswerError(`a record batch in ${at} is corrupt (CRC mismatch)`)
     const wanted = readable(at, () => filter.wants(bytes, position))
     if (batchNextOffset(bytes, position) <= offset) continue
     nextOffset = batchNextOffset(bytes, position)
@@ -90,6 +91,6 @@ function readable<Result>(at: string, read: () => Result): Result {
     return read()
   } catch (error) {
     if (!(error instanceof MalformedRecordsError || error instanceof DecompressionError)) throw error
-    throw new BadAnswerError(`a batch of ${at} cannot be read: ${error.message}`)
+    throw new BadAnswerError(`cannot decode a record batch in ${at}: ${error.message}`)
   }
 }

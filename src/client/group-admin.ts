@@ -57,7 +57,7 @@ export async function listGroups(cluster: Cluster): Promise<GroupListing[]> {
     cluster.nodeIds.map((nodeId) =>
       cluster.retrying({}, async () => {
         const answer = await cluster.onNode(nodeId, 'ListGroups', defaultListGroupsRequest())
-        throwOnError(answer.errorCode, 'list the groups')
+        throwOnError(answer.errorCode, 'list groups')
         return answer.groups
       }),
     ),
@@ -86,8 +86,7 @@ export async function deleteGroup(cluster: Cluster, groupId: string): Promise<vo
     const body = { ...defaultDeleteGroupsRequest(), groupsNames: [groupId] }
     const answer = await cluster.onNode(await cluster.coordinator(groupId), 'DeleteGroups', body)
     const result = answer.results.find((entry) => entry.groupId === groupId)
-    if (result === undefined)
-      throw new BadAnswerError(`the broker's answer does not mention group ${groupId}`)
+    if (result === undefined) throw new BadAnswerError(`the broker's response is missing group ${groupId}`)
     throwOnError(result.errorCode, `delete group ${groupId}`, null, { kind: 'group', name: groupId })
   })
 }
@@ -134,7 +133,7 @@ async function describeClassicGroup(cluster: Cluster, groupId: string): Promise<
     const body = { ...defaultDescribeGroupsRequest(), groups: [groupId] }
     const answer = await cluster.onNode(await cluster.coordinator(groupId), 'DescribeGroups', body)
     const group = answer.groups.find((entry) => entry.groupId === groupId)
-    if (group === undefined) throw new BadAnswerError(`the broker's answer does not mention group ${groupId}`)
+    if (group === undefined) throw new BadAnswerError(`the broker's response is missing group ${groupId}`)
     throwOnError(group.errorCode, `describe group ${groupId}`, group.errorMessage, {
       kind: 'group',
       name: groupId,

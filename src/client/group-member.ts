@@ -113,7 +113,7 @@ export class GroupMember {
       case ERROR_CODES.COORDINATOR_NOT_AVAILABLE:
         this.#cluster.forgetCoordinator(this.groupId)
     }
-    throw new KafkaError(answer.errorCode, `stay in group ${this.groupId}`)
+    throw new KafkaError(answer.errorCode, `send a heartbeat to group ${this.groupId}`)
   }
 
   /** Gives up its partitions at once. A member with an instance id stays known, so that it can come back. */
@@ -180,7 +180,7 @@ export class GroupMember {
       },
       this.#rebalanceTimeoutMs + ANSWER_GRACE_MS,
     )
-    throwOnError(answer.errorCode, `learn the assignment of group ${this.groupId}`)
+    throwOnError(answer.errorCode, `get the partition assignment from group ${this.groupId}`)
     return decodeAssignment(answer.assignment)
   }
 

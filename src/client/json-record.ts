@@ -53,12 +53,12 @@ const NO_TIMESTAMP = -1
 export function recordOfJson(parsed: unknown, fail: Fail): OutgoingRecord {
   if (!isObject(parsed)) return fail('is not a JSON object')
   const unknown = Object.keys(parsed).find((name) => !MEMBERS.has(name))
-  if (unknown !== undefined) fail(`has an unknown member '${unknown}'`)
-  if (!('value' in parsed)) fail(`has no 'value' (null is one)`)
+  if (unknown !== undefined) fail(`has an unknown field '${unknown}'`)
+  if (!('value' in parsed)) fail(`has no 'value' field (use null for a tombstone)`)
   const whole = (value: unknown, name: string, min = 0): number =>
     Number.isSafeInteger(value) && Number(value) >= min
       ? Number(value)
-      : fail(`has a '${name}' that is no whole number`)
+      : fail(`has an invalid '${name}': expected an integer of at least ${min}`)
   const { key, value, headers, partition, timestamp } = parsed
   return {
     key: bytesOf(key, 'key', fail),
@@ -76,7 +76,7 @@ function headersOf(headers: unknown, fail: Fail): RecordHeader[] {
       key,
       value: bytesOf(value, `headers.${key}`, fail),
     }))
-  if (!Array.isArray(headers)) return fail(`has 'headers' that are neither an object nor an array`)
+  if (!Array.isArray(headers)) return fail(`has invalid 'headers': expected an object or an array`)
   return headers.map((header: unknown) => {
     if (!isObject(header) || typeof header['key'] !== 'string') return fail(`has a header without a 'key'`)
     return { key: header['key'], value: bytesOf(header['value'], `headers.${header['key']}`, fail) }
@@ -91,7 +91,7 @@ function bytesOf(value: unknown, name: string, fail: Fail): Buffer | null {
     if (json !== undefined) return bytesOfJson(json, name, fail)
     if (typeof base64 === 'string' && BASE64.test(base64)) return Buffer.from(base64, 'base64')
   }
-  return fail(`has a '${name}' that is neither text, null, {"base64":"…"} nor {"json":…}`)
+  return fail(`has an invalid '${name}': expected a string, null, {"base64":"…"} or {"json":…}`)
 }
 
 /** Numbers that are doubtful, in JSON as it is written here: long ones, and null in the place of one that is too large. */
@@ -104,7 +104,7 @@ function bytesOfJson(json: unknown, name: string, fail: Fail): Buffer {
     JSON.stringify(json, (_key, part: unknown) => {
       // Whoever sent it may have written other digits.
       if (typeof part === 'number' && Math.abs(part) > Number.MAX_SAFE_INTEGER)
-        fail(`has a number in '${name}' that would be stored as another: send the JSON as a text`)
+        fail(`has a number in '${name}' that is too large to store exactly: send the JSON as a string`)
       return part
     })
   return Buffer.from(text)

@@ -105,7 +105,7 @@ describe('a login', () => {
 
   it('S7: by a mechanism that the broker does not have says which there are', async () => {
     const broker = await brokerWith(doorOf(await scram()))
-    await expect(connectTo(broker, PLAIN)).rejects.toThrow('the broker has only SCRAM-SHA-512')
+    await expect(connectTo(broker, PLAIN)).rejects.toThrow('the broker supports only SCRAM-SHA-512')
   })
 
   it('O1, O3: by a token asks for it each time, and answers a refusal so that it is complete', async () => {
@@ -120,7 +120,7 @@ describe('a login', () => {
     })
     const oauthBearerProvider = async () => ({ value: 'a.b.c' })
     await expect(connectTo(broker, { mechanism: 'oauthbearer', oauthBearerProvider })).rejects.toThrow(
-      'cannot log in by the token: the broker refuses it ({"status":"invalid_token"}): get a new one',
+      'cannot authenticate with the token: the broker rejected the token ({"status":"invalid_token"}); get a new token',
     )
     const sent = broker.requestsOf('SaslAuthenticate').map(({ authBytes }) => authBytes.toString())
     expect(sent).toEqual(['n,,\x01auth=Bearer a.b.c\x01\x01', '\x01'])
@@ -165,8 +165,8 @@ describe('TLS', () => {
   })
 
   it.each<[string, boolean | TlsOptions, string]>([
-    ['an unknown authority', true, 'its certificate is not of an authority that this client trusts'],
-    ['another name', { ca: AUTHORITY }, 'its certificate is for another host (DNS:receiver.example)'],
+    ['an unknown authority', true, 'certificate is not signed by a trusted CA'],
+    ['another name', { ca: AUTHORITY }, 'certificate is for a different host (DNS:receiver.example)'],
   ])('is refused with %s, which lasts', async (_, ssl, reason) => {
     const broker = await brokerWith(doorOf(plain), identity)
     await expect(connectTo(broker, null, ssl)).rejects.toMatchObject({
@@ -179,18 +179,20 @@ describe('TLS', () => {
   it('is not begun with a key that is none', async () => {
     const broker = await brokerWith(doorOf(plain), identity)
     await expect(connectTo(broker, null, { key: 'x', cert: 'y' })).rejects.toThrow(
-      'the key and the certificates of this client cannot be used',
+      "cannot use the client's TLS key and certificates",
     )
   })
 
   it('T6: is what a broker may want that hangs up at the first word', async () => {
     const broker = await brokerWith(doorOf(plain), identity)
-    await expect(connectTo(broker, null)).rejects.toThrow('closed the connection at once: it may want TLS')
+    await expect(connectTo(broker, null)).rejects.toThrow(
+      'closed the connection immediately: the listener may require TLS',
+    )
   })
 
   it('T6: at a port without it is seen', async () => {
     const broker = await brokerWith(doorOf(plain))
-    await expect(connectTo(broker, null, trust)).rejects.toThrow('it may not speak TLS there')
+    await expect(connectTo(broker, null, trust)).rejects.toThrow('this listener may not use TLS')
   })
 })
 
@@ -198,6 +200,6 @@ it('S3: a broker that hangs up at the first request may want a login', async () 
   const broker = await brokerWith({ Metadata: () => HANG_UP })
   const connection = await connectTo(broker, null)
   await expect(connection.request('Metadata', METADATA)).rejects.toThrow(
-    'the broker closed the connection at once: it may want a login',
+    'the broker closed the connection immediately: the listener may require authentication',
   )
 })

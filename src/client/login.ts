@@ -58,10 +58,10 @@ export class Login implements ConnectionLogin {
   async #authenticate(connection: Connection): Promise<number> {
     const mechanism = this.#sasl.mechanism.toUpperCase()
     if (connection.versionOf('SaslHandshake') === 0)
-      throw new UnsupportedError('the broker is too old for the logins of this client')
+      throw new UnsupportedError("the broker is too old for this client's SASL authentication")
     const shaken = await connection.request('SaslHandshake', { mechanism }, { isLogin: true })
     if (shaken.errorCode !== 0)
-      throw new KafkaError(shaken.errorCode, `log in by ${mechanism}`, haves(shaken.mechanisms))
+      throw new KafkaError(shaken.errorCode, `authenticate with ${mechanism}`, haves(shaken.mechanisms))
     const exchange = this.#begin()
     let authBytes = await exchange.first()
     for (;;) {
@@ -76,25 +76,25 @@ export class Login implements ConnectionLogin {
   #refusal(errorCode: number, brokerMessage: string | null): KafkaError {
     const sasl = this.#sasl
     if (sasl.mechanism !== 'oauthbearer')
-      return new KafkaError(errorCode, `log in as ${sasl.username}`, { brokerMessage })
+      return new KafkaError(errorCode, `authenticate as ${sasl.username}`, { brokerMessage })
     if (errorCode !== ERROR_CODES.SASL_AUTHENTICATION_FAILED)
-      return new KafkaError(errorCode, 'log in by the token', { brokerMessage })
-    return new KafkaError(errorCode, 'log in by the token', {
-      brokerMessage: `the broker refuses it${brokerMessage ? ` (${brokerMessage})` : ''}`,
-      todo: 'get a new one, and see whether it is meant for this broker',
+      return new KafkaError(errorCode, 'authenticate with the token', { brokerMessage })
+    return new KafkaError(errorCode, 'authenticate with the token', {
+      brokerMessage: `the broker rejected the token${brokerMessage ? ` (${brokerMessage})` : ''}`,
+      todo: 'get a new token, and check that it was issued for this broker',
     })
   }
 }
 
 function haves(mechanisms: readonly string[]): { readonly brokerMessage?: string } {
-  return mechanisms.length === 0 ? {} : { brokerMessage: `the broker has only ${mechanisms.join(', ')}` }
+  return mechanisms.length === 0 ? {} : { brokerMessage: `the broker supports only ${mechanisms.join(', ')}` }
 }
 
 async function answered(exchange: LoginExchange, challenge: Buffer): Promise<Buffer | null> {
   try {
     return await exchange.next(challenge)
   } catch (error) {
-    if (error instanceof ScramError) throw new BadAnswerError(`cannot log in: ${error.message}`)
+    if (error instanceof ScramError) throw new BadAnswerError(`cannot authenticate: ${error.message}`)
     throw error
   }
 }
@@ -139,7 +139,8 @@ function tokenExchange({ oauthBearerProvider }: TokenLogin): LoginExchange {
     },
     next(challenge) {
       if (challenge.length === 0) return null
-      if (isRefused) throw new ScramError('the broker does not come to an end')
+      if (isRefused)
+        throw new ScramError('the broker did not end the SASL exchange after rejecting the token')
       isRefused = true
       return Buffer.from('\x01')
     },

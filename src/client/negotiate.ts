@@ -51,9 +51,9 @@ async function negotiate(connection: Connection, version: number): Promise<void>
     const known = rangesOf(answer).get(API_TABLE.ApiVersions.key)
     return negotiate(connection, Math.min(version - 1, known?.max ?? 0))
   }
-  throwOnError(answer.errorCode, 'agree on protocol versions with the broker')
+  throwOnError(answer.errorCode, 'negotiate API versions with the broker')
   const versions = rangesOf(answer)
-  if (versions.size === 0) throw new BadAnswerError('the broker says that it has no API at all')
+  if (versions.size === 0) throw new BadAnswerError("the broker's ApiVersions response lists no APIs")
   connection.setVersions(versions)
 }
 

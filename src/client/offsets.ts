@@ -109,7 +109,7 @@ async function askLeaders(
     open = open.filter(({ topic, partition }) => !offsets.has(partitionKey(topic, partition)))
     if (failed !== undefined) throw failed.reason
     if (open.length > 0)
-      throw new BadAnswerError(`the broker's answer leaves out ${open[0]!.topic} [${open[0]!.partition}]`)
+      throw new BadAnswerError(`the broker's response is missing ${open[0]!.topic} [${open[0]!.partition}]`)
   })
 }
 

@@ -29,7 +29,7 @@ export async function addPartitions(
     (response) => response.results.map((topic) => topic.errorCode),
   )
   const result = answer.results.find((topic) => topic.name === name)
-  if (result === undefined) throw new BadAnswerError(`the broker's answer does not mention topic ${name}`)
+  if (result === undefined) throw new BadAnswerError(`the broker's response is missing topic ${name}`)
   throwOnError(result.errorCode, `add partitions to topic ${name}`, result.errorMessage, {
     kind: 'topic',
     name,

@@ -89,7 +89,7 @@ export class Producer {
     this.#cluster = cluster
     this.#options = { ...DEFAULTS, ...options }
     if (this.#options.idempotent && this.#options.acks !== -1)
-      throw new RefusedError('an idempotent producer needs acks=all: only then does a broker say what it has')
+      throw new RefusedError('an idempotent producer requires acks=all')
     this.#sticky = new StickyPartitioner(cluster.environment)
     this.#budget = new ByteBudget(this.#options.bufferBytesMax)
   }
@@ -299,7 +299,7 @@ export class Producer {
       this.#settleFailure(
         lane,
         batch,
-        new BadAnswerError(`the broker's answer leaves out ${lane.topic} [${lane.partition}]`),
+        new BadAnswerError(`the broker's response is missing ${lane.topic} [${lane.partition}]`),
       )
       return
     }
@@ -364,6 +364,6 @@ export class Producer {
 
 function asError(error: unknown): Error {
   if (isDecompressionError(error))
-    return new RefusedError(`cannot compress: ${error.message}`, { cause: error })
+    return new RefusedError(`cannot compress the batch: ${error.message}`, { cause: error })
   return error instanceof Error ? error : new Error(String(error))
 }

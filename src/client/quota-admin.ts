@@ -15,7 +15,7 @@ export async function describeQuotas(cluster: Cluster): Promise<GivenQuotas[]> {
   const answer = await cluster.retrying({}, () =>
     cluster.any('DescribeClientQuotas', { components: [], strict: false }),
   )
-  throwOnError(answer.errorCode, 'list the quotas', answer.errorMessage)
+  throwOnError(answer.errorCode, 'list quotas', answer.errorMessage)
   return (answer.entries ?? []).map(({ entity, values }) => ({
     names: new Map(entity.map(({ entityType, entityName }) => [entityType, entityName])),
     quotas: new Map(values.map(({ key, value }) => [key, value])),
@@ -34,7 +34,7 @@ export async function alterQuotas(
   const body = { entries: [{ entity, ops }], validateOnly: options.validateOnly === true }
   await cluster.retrying({}, async () => {
     const [result] = (await cluster.controller('AlterClientQuotas', body)).entries
-    if (result === undefined) throw new BadAnswerError("the broker's answer leaves out the quotas")
-    throwOnError(result.errorCode, 'change the quotas', result.errorMessage)
+    if (result === undefined) throw new BadAnswerError("the broker's response is missing the quotas")
+    throwOnError(result.errorCode, 'change quotas', result.errorMessage)
   })
 }

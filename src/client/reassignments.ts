@@ -68,12 +68,12 @@ async function askFor(cluster: Cluster, wanted: readonly WantedReplicas[]): Prom
     () => cluster.controller('AlterPartitionReassignments', request),
     ({ errorCode }) => [errorCode],
   )
-  throwOnError(answer.errorCode, 'move partitions', answer.errorMessage)
+  throwOnError(answer.errorCode, 'reassign partitions', answer.errorMessage)
   return answer.responses.flatMap(({ name: topic, partitions }) => {
     cluster.forgetTopic(topic)
     return partitions.map(({ partitionIndex: partition, errorCode, errorMessage }) => {
       const details = { brokerMessage: errorMessage, subject: { kind: 'topic', name: topic } as const }
-      const attempted = `move ${topic} [${partition}]`
+      const attempted = `reassign ${topic} [${partition}]`
       return {
         topic,
         partition,
@@ -88,7 +88,7 @@ export function movesUnderWay(cluster: Cluster): Promise<Move[]> {
   const request = { ...defaultListPartitionReassignmentsRequest(), timeoutMs: TIMEOUT_MS, topics: null }
   return cluster.retrying({}, async () => {
     const answer = await cluster.controller('ListPartitionReassignments', request)
-    throwOnError(answer.errorCode, 'list the partitions that are moved', answer.errorMessage)
+    throwOnError(answer.errorCode, 'list partition reassignments', answer.errorMessage)
     return answer.topics.flatMap(({ name: topic, partitions }) =>
       partitions.map(({ partitionIndex: partition, replicas, addingReplicas, removingReplicas }) => {
         return { topic, partition, replicas, adding: addingReplicas, removing: removingReplicas }

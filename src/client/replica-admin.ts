@@ -54,7 +54,7 @@ function electionsIn({ replicaElectionResults }: ElectLeadersResponse): Election
       const facts = { brokerMessage: errorMessage, subject: { kind: 'topic', name: topic } as const }
       const error = isAsWanted
         ? null
-        : new KafkaError(errorCode, `elect a leader of ${topic} [${partition}]`, facts)
+        : new KafkaError(errorCode, `elect a leader for ${topic} [${partition}]`, facts)
       return { topic, partition, changed: errorCode === ERROR_CODES.NONE, error }
     }),
   )

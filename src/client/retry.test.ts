@@ -66,7 +66,7 @@ describe('errors', () => {
       'cannot change topic t: Unknown name x (INVALID_CONFIG)',
     )
     expect(new KafkaError(56, 'write to t [0]').message).toBe(
-      'cannot write to t [0]: the broker cannot write to its disk: look at the room on it, and at the broker’s log (KAFKA_STORAGE_ERROR)',
+      "cannot write to t [0]: the broker cannot write to its disk; check the broker's free disk space and its log (KAFKA_STORAGE_ERROR)",
     )
     expect(new KafkaError(-1, 'write').message).toBe('cannot write: UNKNOWN_SERVER_ERROR [-1]')
   })
@@ -76,12 +76,12 @@ describe('errors', () => {
     const details = { brokerMessage: 'Topic t already exists.', subject }
     const error = new KafkaError(36, 'create topic t', details)
     expect(error.message).toBe(
-      'cannot create topic t: a topic of that name is there already: choose another name, or delete the topic first (TOPIC_ALREADY_EXISTS)',
+      'cannot create topic t: the topic already exists; choose another name, or delete the topic first (TOPIC_ALREADY_EXISTS)',
     )
-    const advising = error.advising('did you mean u?')
+    const advising = error.withHint('did you mean u?')
     expect(advising).toMatchObject({ name: 'TOPIC_ALREADY_EXISTS', code: 36, subject })
     expect(advising.message).toBe(
-      'cannot create topic t: a topic of that name is there already: did you mean u? (TOPIC_ALREADY_EXISTS)',
+      'cannot create topic t: the topic already exists; did you mean u? (TOPIC_ALREADY_EXISTS)',
     )
   })
 

@@ -25,10 +25,7 @@ export interface SocketOptions {
 export async function openSocket(options: SocketOptions, reader: DirectReader): Promise<Socket> {
   const { address, environment, connectTimeoutMs, obstacles, ssl = false } = options
   const caller = {}
-  obstacles?.meet(
-    caller,
-    `${formatAddress(address)} does not take a connection: look at its network and firewall`,
-  )
+  obstacles?.meet(caller, `still connecting to ${formatAddress(address)}: check the network and firewall`)
   const encrypt = ssl === false ? null : await encryption(address, ssl === true ? {} : ssl)
   const opening = new Promise<Socket>((resolve, reject) => {
     const { host, port } = address
@@ -46,7 +43,9 @@ export async function openSocket(options: SocketOptions, reader: DirectReader): 
       finish()
       socket.on('error', () => {})
       socket.destroy()
-      reject(new ConnectionError(address, `no connection within ${connectTimeoutMs} ms`, { sent: false }))
+      reject(
+        new ConnectionError(address, `connection timed out after ${connectTimeoutMs} ms`, { sent: false }),
+      )
     })
     socket.once('error', onError)
     socket.once('connect', () => {
@@ -76,45 +75,44 @@ async function encryption({ host }: Address, options: TlsOptions): Promise<(sock
     const name = isIP(host) === 0 ? { host, servername: host } : { host }
     return (socket) => encrypt({ ...name, ...options, secureContext, socket })
   } catch (error) {
-    throw new RefusedError(
-      `the key and the certificates of this client cannot be used: ${(error as Error).message}`,
-    )
+    throw new RefusedError(`cannot use the client's TLS key and certificates: ${(error as Error).message}`)
   }
 }
 
 const REASONS: Readonly<Record<string, string>> = {
-  ECONNREFUSED: 'connection refused: nothing listens there',
-  ENOTFOUND: 'there is no host of that name',
-  EAI_AGAIN: 'the name of the host could not be looked up',
+  ECONNREFUSED: 'connection refused',
+  ENOTFOUND: 'host not found',
+  EAI_AGAIN: 'DNS lookup failed',
   ECONNRESET: 'the connection was reset',
   EPIPE: 'the broker closed the connection',
-  EHOSTUNREACH: 'the host cannot be reached',
-  ENETUNREACH: 'the network cannot be reached',
-  ETIMEDOUT: 'the host does not answer',
+  EHOSTUNREACH: 'the host is unreachable',
+  ENETUNREACH: 'the network is unreachable',
+  ETIMEDOUT: 'the connection timed out',
 }
 
-const NOT_TRUSTED = 'its certificate is not of an authority that this client trusts: name that authority'
-const NOT_TAKEN = 'it does not take the certificate of this client'
+const NOT_TRUSTED = "the broker's certificate is not signed by a trusted CA: specify the CA certificate"
+const NOT_TAKEN = 'the broker rejected the client certificate'
 
 /** Faults of TLS that stay as they are however often it is tried, by the codes of Node and OpenSSL. */
 const TLS_REASONS: Readonly<Record<string, string>> = {
-  CERT_HAS_EXPIRED: 'its certificate has expired: it needs a new one, or this machine the right time',
-  CERT_NOT_YET_VALID: 'its certificate is not valid yet: look at the clocks',
+  CERT_HAS_EXPIRED: "the broker's certificate has expired: renew it, or check this machine's clock",
+  CERT_NOT_YET_VALID: "the broker's certificate is not valid yet: check the clocks of both machines",
   DEPTH_ZERO_SELF_SIGNED_CERT: NOT_TRUSTED,
   SELF_SIGNED_CERT_IN_CHAIN: NOT_TRUSTED,
   UNABLE_TO_GET_ISSUER_CERT: NOT_TRUSTED,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: NOT_TRUSTED,
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: NOT_TRUSTED,
   CERT_SIGNATURE_FAILURE: NOT_TRUSTED,
-  ERR_SSL_WRONG_VERSION_NUMBER: 'it does not speak TLS there',
-  ERR_SSL_PACKET_LENGTH_TOO_LONG: 'it does not speak TLS there',
-  ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'it wants a certificate of the client',
+  ERR_SSL_WRONG_VERSION_NUMBER: 'this listener does not use TLS',
+  ERR_SSL_PACKET_LENGTH_TOO_LONG: 'this listener does not use TLS',
+  ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'the broker requires a client certificate',
   ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE: NOT_TAKEN,
   ERR_SSL_SSLV3_ALERT_CERTIFICATE_UNKNOWN: NOT_TAKEN,
-  ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED: 'the certificate of this client has expired',
+  ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED: 'the client certificate has expired',
   ERR_SSL_TLSV1_ALERT_UNKNOWN_CA: NOT_TAKEN,
-  ERR_SSL_TLSV1_ALERT_PROTOCOL_VERSION: 'it has no version of TLS that this client has',
-  ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE: 'it agrees on no cipher, or wants a certificate of the client',
+  ERR_SSL_TLSV1_ALERT_PROTOCOL_VERSION: 'the broker and the client have no TLS version in common',
+  ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE:
+    'TLS handshake failed: there is no common cipher, or the broker requires a client certificate',
 }
 
 function reasonOf(error: NodeJS.ErrnoException): string {
@@ -133,22 +131,30 @@ export function connectionBroke(
   const fault = TLS_REASONS[code]
   if (fault !== undefined) return new SecurityError(address, fault, { ...details, isLasting: true })
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
-    return new SecurityError(address, `its certificate is for another host (${namesIn(error)})`, {
-      ...details,
-      isLasting: true,
-    })
+    return new SecurityError(
+      address,
+      `the broker's certificate is for a different host (${namesIn(error)})`,
+      {
+        ...details,
+        isLasting: true,
+      },
+    )
   if (code.startsWith('ERR_SSL_') || code.startsWith('ERR_OSSL_'))
     return new SecurityError(address, `TLS failed: ${error.message}`, { ...details, isLasting: true })
   // Node's words for a socket that was closed before TLS was agreed on.
   if (code === 'ECONNRESET' && error.message.includes('before secure TLS connection'))
-    return new SecurityError(address, 'it closed the connection when TLS began: it may not speak TLS there', {
-      ...details,
-      isLasting: false,
-    })
+    return new SecurityError(
+      address,
+      'the broker closed the connection during the TLS handshake: this listener may not use TLS',
+      {
+        ...details,
+        isLasting: false,
+      },
+    )
   return new ConnectionError(address, reasonOf(error), details)
 }
 
 function namesIn(error: Error): string {
   const { cert } = error as { readonly cert?: { readonly subjectaltname?: string } }
-  return cert?.subjectaltname ?? 'it names none'
+  return cert?.subjectaltname ?? 'no subject alternative names'
 }

@@ -32,7 +32,7 @@ export async function createToken(
     renewers: renewers.map((principalName) => ({ principalType: USER, principalName })),
     maxLifetimeMs: lifetimeMs ?? USUAL,
   })
-  throwOnError(answer.errorCode, 'make a token')
+  throwOnError(answer.errorCode, 'create a delegation token')
   return {
     id: answer.tokenId,
     owner: answer.principalName,
@@ -47,7 +47,7 @@ export async function createToken(
 /** All tokens that whoever asks may see. Throws KafkaError. */
 export async function listTokens(cluster: Cluster): Promise<DelegationToken[]> {
   const answer = await cluster.any('DescribeDelegationToken', { owners: null })
-  throwOnError(answer.errorCode, 'list the tokens')
+  throwOnError(answer.errorCode, 'list delegation tokens')
   return answer.tokens.map((token) => ({
     id: token.tokenId,
     owner: token.principalName,
@@ -71,7 +71,7 @@ export async function renewToken(cluster: Cluster, id: string, periodMs: number 
 export async function expireToken(cluster: Cluster, id: string): Promise<void> {
   const hmac = await hmacOf(cluster, id)
   const answer = await cluster.any('ExpireDelegationToken', { hmac, expiryTimePeriodMs: USUAL })
-  throwOnError(answer.errorCode, `end token ${id}`)
+  throwOnError(answer.errorCode, `expire token ${id}`)
 }
 
 /** Brokers know a token by its secret, people by its id. */

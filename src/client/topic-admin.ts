@@ -81,7 +81,7 @@ export async function createTopic(
     (response) => response.topics.map((topic) => topic.errorCode),
   )
   const created = answer.topics.find((topic) => topic.name === name)
-  if (created === undefined) throw new BadAnswerError(`the broker's answer does not mention topic ${name}`)
+  if (created === undefined) throw new BadAnswerError(`the broker's response is missing topic ${name}`)
   throwOnError(created.errorCode, `create topic ${name}`, created.errorMessage)
   cluster.forgetTopic(name)
   return {
@@ -106,7 +106,7 @@ export async function deleteTopic(cluster: Cluster, name: string): Promise<void>
     (response) => response.responses.map((topic) => topic.errorCode),
   )
   const deleted = answer.responses.find((topic) => topic.name === name)
-  if (deleted === undefined) throw new BadAnswerError(`the broker's answer does not mention topic ${name}`)
+  if (deleted === undefined) throw new BadAnswerError(`the broker's response is missing topic ${name}`)
   throwOnError(deleted.errorCode, `delete topic ${name}`, deleted.errorMessage, { kind: 'topic', name })
   cluster.forgetTopic(name)
 }
@@ -123,7 +123,7 @@ export async function listTopics(cluster: Cluster): Promise<TopicMetadata[]> {
 /** One topic as it is now. Throws KafkaError, UNKNOWN_TOPIC_OR_PARTITION at once. */
 export async function findTopic(cluster: Cluster, name: string): Promise<TopicMetadata> {
   const [topic] = await cluster.describeTopics([name])
-  if (topic === undefined) throw new BadAnswerError(`the broker's answer does not mention topic ${name}`)
+  if (topic === undefined) throw new BadAnswerError(`the broker's response is missing topic ${name}`)
   return topicMetadataOf(topic)
 }
 
@@ -203,7 +203,9 @@ class UncertainError extends ClientError {
   readonly retriable = false
 
   constructor(cause: ClientError) {
-    super(`${cause.message}: it may or may not have been done; look before trying again`, { cause })
+    super(`${cause.message}; the change may or may not have been applied, so check before retrying`, {
+      cause,
+    })
   }
 }
 
@@ -213,7 +215,7 @@ class UncertainError extends ClientError {
  */
 export async function requestTopic(cluster: Cluster, name: string): Promise<TopicMetadata> {
   const [topic] = await cluster.describeTopics([name], { createOnDemand: true })
-  if (topic === undefined) throw new BadAnswerError(`the broker's answer does not mention topic ${name}`)
+  if (topic === undefined) throw new BadAnswerError(`the broker's response is missing topic ${name}`)
   const metadata = topicMetadataOf(topic)
   if (metadata.partitions.every(({ leaderId }) => leaderId < 0))
     throw new KafkaError(ERROR_CODES.LEADER_NOT_AVAILABLE, `reach topic ${name}`)

@@ -43,16 +43,16 @@ export async function listTransactions(
           filter.openLongerThanMs !== undefined &&
           connection.versionOf('ListTransactions') < VERSION_WITH_DURATION
         )
-          throw new RefusedError(`broker ${coordinatorId} cannot list by duration: it is too old`)
+          throw new RefusedError(`broker ${coordinatorId} is too old to filter transactions by duration`)
         const answer = await connection.request('ListTransactions', {
           ...defaultListTransactionsRequest(),
           stateFilters: [...(filter.states ?? [])],
           durationFilter: filter.openLongerThanMs ?? -1,
         })
-        throwOnError(answer.errorCode, 'list the transactions')
+        throwOnError(answer.errorCode, 'list transactions')
         const [unknown] = answer.unknownStateFilters
         if (unknown !== undefined)
-          throw new RefusedError(`broker ${coordinatorId} knows no state '${unknown}' of a transaction`)
+          throw new RefusedError(`broker ${coordinatorId} does not recognize transaction state '${unknown}'`)
         return answer.transactionStates.map(({ transactionalId, producerId, transactionState }) => ({
           transactionalId,
           producerId,
@@ -78,7 +78,7 @@ export async function describeTransaction(
     })
     const found = answer.transactionStates.find((entry) => entry.transactionalId === transactionalId)
     if (found === undefined)
-      throw new BadAnswerError(`the broker's answer does not mention ${transactionalId}`)
+      throw new BadAnswerError(`the broker's response is missing transactional id ${transactionalId}`)
     throwOnError(found.errorCode, `describe transaction ${transactionalId}`, null, {
       kind: 'transaction',
       name: transactionalId,
@@ -138,7 +138,7 @@ export async function describeProducers(
     })
     const found = answer.topics.find(({ name }) => name === topic)?.partitions[0]
     if (found === undefined)
-      throw new BadAnswerError(`the broker's answer leaves out ${topic} [${partition}]`)
+      throw new BadAnswerError(`the broker's response is missing ${topic} [${partition}]`)
     throwOnError(found.errorCode, `list the producers of ${topic} [${partition}]`, found.errorMessage)
     return found.activeProducers.map((producer) => ({
       producerId: producer.producerId,
@@ -180,7 +180,8 @@ export async function abortHanging(
     ],
   })
   const result = answer.markers[0]?.topics[0]?.partitions[0]
-  if (result === undefined) throw new BadAnswerError(`the broker's answer leaves out ${topic} [${partition}]`)
+  if (result === undefined)
+    throw new BadAnswerError(`the broker's response is missing ${topic} [${partition}]`)
   if (result.errorCode === ERROR_CODES.NONE) return producer
   throw new KafkaError(
     result.errorCode,

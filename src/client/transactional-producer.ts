@@ -59,7 +59,7 @@ export class TransactionalProducer {
       const coordinator = await cluster.transactionCoordinator(transactionalId)
       const request = { ...defaultInitProducerIdRequest(), transactionalId, transactionTimeoutMs: timeoutMs }
       const answer = await cluster.onNode(coordinator, 'InitProducerId', request)
-      throwOnError(answer.errorCode, `begin as transactional id ${transactionalId}`)
+      throwOnError(answer.errorCode, `initialize transactional id ${transactionalId}`)
       return { producerId: answer.producerId, producerEpoch: answer.producerEpoch }
     })
     return new TransactionalProducer(cluster, transactionalId, identity, timeoutMs)
@@ -163,7 +163,7 @@ export class TransactionalProducer {
     return this.#cluster.retrying({ transactionalId }, async () => {
       const coordinator = await this.#cluster.transactionCoordinator(transactionalId)
       const answer = await this.#cluster.onNode(coordinator, api, request, { versionMax: VERSION_MAX[api] })
-      throwOnError(answer.errorCode, `${api === 'EndTxn' ? 'end' : 'go on with'} a transaction`)
+      throwOnError(answer.errorCode, `${api === 'EndTxn' ? 'end' : 'continue'} a transaction`)
     })
   }
 }

@@ -22,7 +22,7 @@ export async function describeUsers(
 ): Promise<DescribedUser[]> {
   const users = names?.map((name) => ({ name })) ?? null
   const answer = await cluster.retrying({}, () => cluster.any('DescribeUserScramCredentials', { users }))
-  throwOnError(answer.errorCode, 'list the users', answer.errorMessage)
+  throwOnError(answer.errorCode, 'list users', answer.errorMessage)
   return answer.results.map(({ user, errorCode, errorMessage, credentialInfos }) => {
     throwOnError(errorCode, `find user ${user}`, errorMessage, { kind: 'user', name: user })
     const iterations = credentialInfos.flatMap((info) => {
@@ -36,7 +36,7 @@ export async function describeUsers(
 /** The mechanisms that a user can log in by. Throws KafkaError where there is no such user. */
 export async function mechanismsOf(cluster: Cluster, user: string): Promise<readonly ScramMechanism[]> {
   const [described] = await describeUsers(cluster, [user])
-  if (described === undefined) throw new BadAnswerError("the broker's answer leaves out the user")
+  if (described === undefined) throw new BadAnswerError("the broker's response is missing the user")
   return [...described.iterations.keys()]
 }
 
@@ -84,7 +84,7 @@ async function alter(
   }
   await cluster.retrying({}, async () => {
     const [result] = (await cluster.controller('AlterUserScramCredentials', body)).results
-    if (result === undefined) throw new BadAnswerError("the broker's answer leaves out the user")
+    if (result === undefined) throw new BadAnswerError("the broker's response is missing the user")
     throwOnError(result.errorCode, attempted, result.errorMessage, { kind: 'user', name })
   })
 }

@@ -131,7 +131,7 @@ export class Answers<Reply> {
   /** The machine has answered; the caller hears when the high watermark reaches `endOffset`, and at once where that is null. */
   reply(ticket: number, reply: Reply, endOffset: number | null): void {
     const asked = this.#parked.get(ticket)
-    assert(asked !== undefined, 'a ticket is answered once')
+    assert(asked !== undefined, 'a pending request must get only one response')
     this.#parked.delete(ticket)
     asked.reply = reply
     if (endOffset !== null && endOffset <= asked.takenAtOffset)

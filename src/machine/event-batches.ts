@@ -85,7 +85,9 @@ export class EventBatches<Event> {
     this.#open = []
     this.#openBytes = 0
     if (this.#isAtomic && BATCH_OVERHEAD_BYTES + byteLength > this.#batchBytesMax)
-      throw new RangeError(`a decision of ${byteLength} bytes, where ${this.#batchBytesMax} fit in a batch`)
+      throw new RangeError(
+        `a state machine update of ${byteLength} bytes exceeds the batch limit of ${this.#batchBytesMax} bytes`,
+      )
     this.#addedBytes += byteLength
     if (this.#byteLength + byteLength > this.#batchBytesMax) this.#seal()
     for (const record of records) {

@@ -94,7 +94,7 @@ test('a machine that throws is followed by another from the log, and the others 
 test('a log that lacks something is asked again until it is led elsewhere; one that is broken is not', async () => {
   const { host, begun, environment } = hosted()
   const lacking = new MemoryMachineLog()
-  lacking.replay = () => Promise.reject(new LogLackError('too many files are open'))
+  lacking.replay = () => Promise.reject(new LogLackError('too many open files'))
   const broken = new MemoryMachineLog()
   broken.replay = () => Promise.reject(new Error('bad sector'))
   await host.lead(0, lacking)

@@ -77,7 +77,7 @@ export class MachineHost<
       await leadership.load()
     } catch (error) {
       if (error instanceof AssertionError) throw error
-      options.logger.error(`${options.name} could not be loaded`, { partition, error: String(error) })
+      options.logger.error(`failed to load the ${options.name}`, { partition, error: String(error) })
     }
   }
 

@@ -106,7 +106,10 @@ export class Leadership<
       onDropped: (refusal) => {
         endInstance()
         // Leaders change, of many partitions at a time: only what else ends a machine is a fault.
-        logger[refusal === 'not-leader' ? 'debug' : 'warn'](`${name} dropped`, { ...logFields, refusal })
+        logger[refusal === 'not-leader' ? 'debug' : 'warn'](`${name} unloaded`, {
+          ...logFields,
+          reason: refusal,
+        })
         if (hasServed && refusal === 'unavailable') this.#loadLater()
       },
     })
@@ -120,7 +123,7 @@ export class Leadership<
       hasServed = true
       const ms = Math.round(this.#options.environment.monotonicMs() - startedMs)
       const { endOffset } = this.#options.log
-      logger.debug('machine loaded', { machine: name, ...logFields, endOffset, ms })
+      logger.debug('state machine loaded', { machine: name, ...logFields, endOffset, ms })
       this.#faultOffset = null
       // It may have been closed while it was loaded, or dropped by its first decision.
       if (!isEnded) {
@@ -163,7 +166,7 @@ export class Leadership<
       this.load().catch((error: unknown) => {
         if (error instanceof AssertionError) throw error
         if (!this.#isClosed)
-          logger.error(`${name} could not be loaded`, { ...logFields, error: String(error) })
+          logger.error(`failed to load the ${name}`, { ...logFields, error: String(error) })
       })
     })
   }

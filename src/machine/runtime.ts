@@ -97,7 +97,10 @@ export class ReplayFault extends Error {
   readonly offset: number
 
   constructor(offset: number, cause: unknown) {
-    super(`the records from offset ${offset} on cannot be applied: ${String(cause)}`, { cause })
+    super(
+      `failed to apply log records to the state machine, starting at offset ${offset}: ${String(cause)}`,
+      { cause },
+    )
     this.offset = offset
   }
 }
@@ -164,7 +167,11 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
         ? null
         : new CheckpointCycle(
             () => machine.checkpoint!(),
-            (error) => options.logger.error('no checkpoint: the log of a machine grows', faultFields(error)),
+            (error) =>
+              options.logger.error(
+                'failed to checkpoint a state machine; its log will keep growing',
+                faultFields(error),
+              ),
             machine.checkpointSizes,
           )
     this.#onDropped = options.onDropped ?? (() => {})
@@ -351,7 +358,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
       work()
     } catch (error) {
       if (error instanceof AssertionError) throw error
-      this.#logger.error('machine dropped: a fault of the broker', faultFields(error))
+      this.#logger.error('state machine unloaded after an internal error', faultFields(error))
       this.#drop('unavailable')
     }
   }
@@ -435,7 +442,10 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     if (endOffset === null) return false
     if (endOffset !== expected) {
       // Who waits for an offset would wait for another.
-      this.#logger.error('machine dropped: somebody else has written to its log', { expected, endOffset })
+      this.#logger.error('state machine unloaded: another writer appended to its log', {
+        expected,
+        endOffset,
+      })
       this.#drop('unavailable')
       return false
     }
@@ -453,7 +463,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
       if (error instanceof AssertionError) throw error
       // That a leader hands over between a decision and its end is no fault: whoever waits is told to ask again.
       const level = error instanceof LogLeftError ? 'debug' : 'error'
-      this.#logger[level]('machine dropped: its log refused an append', { error: String(error) })
+      this.#logger[level]('state machine unloaded: failed to append to its log', { error: String(error) })
       this.#drop('unavailable')
       return null
     }

@@ -199,7 +199,7 @@ export function decodeResponse<Name extends ApiName>(
   const reader = new Reader(frame)
   const answered = readResponseHeader(reader, api as Api, version)
   if (answered !== correlationId) {
-    throw new MalformedError(`response to request ${answered} where ${correlationId} was due`)
+    throw new MalformedError(`the response has correlation id ${answered}, expected ${correlationId}`)
   }
   return api.readResponse(reader, version)
 }

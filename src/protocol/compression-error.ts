@@ -24,5 +24,5 @@ export function corrupt(message: string): DecompressionError {
 }
 
 export function tooLarge(bytesMax: number): DecompressionError {
-  return new DecompressionError('too-large', `the block decompresses to more than ${bytesMax} bytes`)
+  return new DecompressionError('too-large', `the data decompresses to more than ${bytesMax} bytes`)
 }

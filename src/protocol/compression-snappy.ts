@@ -88,12 +88,12 @@ export function decompressSnappy(
     }
     const end = position + 4 + readInt32(data, position)
     const block = uncompress(data.subarray(position + 4, end))
-    if (block.length > total - at) throw corrupt('snappy: a block is longer than it says')
+    if (block.length > total - at) throw corrupt('snappy: a block is longer than its declared length')
     output.set(block, at)
     at += block.length
     position = end
   }
-  if (at !== total) throw corrupt('snappy: a block is shorter than it says')
+  if (at !== total) throw corrupt('snappy: a block is shorter than its declared length')
   return output
 }
 
@@ -111,7 +111,7 @@ export function snappyBytesBound(data: Buffer): number {
 
 /** Bytes that the blocks say that they decompress to, all together; their bounds are then known to be good. */
 function measureFrames(data: Buffer, bytesMax: number): number {
-  if (data.length < HEADER_BYTES) throw corrupt('snappy: the frame ends in its header')
+  if (data.length < HEADER_BYTES) throw corrupt('snappy: the frame header is truncated')
   let total = 0
   let position = HEADER_BYTES
   while (position < data.length) {
@@ -120,15 +120,16 @@ function measureFrames(data: Buffer, bytesMax: number): number {
       position += HEADER_BYTES
       continue
     }
-    if (data.length - position < 4) throw corrupt('snappy: the frame ends in a length')
+    if (data.length - position < 4) throw corrupt('snappy: a block length is truncated')
     const length = readInt32(data, position)
     position += 4
-    if (length < 1 || length > data.length - position) throw corrupt('snappy: a block leads beyond the frame')
+    if (length < 1 || length > data.length - position)
+      throw corrupt('snappy: a block extends past the end of the frame')
     total += blockBytes(data, position, position + length, bytesMax)
     if (total > bytesMax) throw tooLarge(bytesMax)
     position += length
   }
-  if (position !== data.length) throw corrupt('snappy: the frame ends in a header')
+  if (position !== data.length) throw corrupt('snappy: the last frame header is truncated')
   return total
 }
 
@@ -137,12 +138,13 @@ function blockBytes(data: Buffer, position: number, end: number, bytesMax: numbe
   let bytes = 0
   let at = position
   for (let scale = 1; ; scale *= 128) {
-    if (at >= end || at - position >= 5) throw corrupt('snappy: a block without its length')
+    if (at >= end || at - position >= 5) throw corrupt('snappy: a block has no valid length prefix')
     const byte = data[at++]!
     bytes += (byte & 0x7f) * scale
     if (byte < 0x80) break
   }
-  if (bytes > (end - at) * EXPANSION_MAX) throw corrupt('snappy: a block promises more than it can hold')
+  if (bytes > (end - at) * EXPANSION_MAX)
+    throw corrupt('snappy: a block declares an impossible uncompressed length')
   if (bytes > bytesMax) throw tooLarge(bytesMax)
   return bytes
 }

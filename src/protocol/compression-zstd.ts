@@ -119,7 +119,7 @@ function decompressFrame(
 }
 
 function availableCodec(): ZstdCodec {
-  if (codec === null) throw new DecompressionError('unavailable', 'zstd: not loaded')
+  if (codec === null) throw new DecompressionError('unavailable', 'zstd: the codec is not loaded')
   return codec
 }
 
@@ -211,7 +211,7 @@ function decompressUnsized(
   zstd.reset()
   const output = zstd.decompressChunk(frame, room)
   // That it failed, the binding says by no bytes.
-  if (output.length === 0 && bytesBound > 0) throw corrupt('zstd: bad block')
+  if (output.length === 0 && bytesBound > 0) throw corrupt('zstd: corrupt block')
   return output
 }
 
@@ -246,15 +246,16 @@ function zstdFrames(data: Buffer, bytesMax: number): ZstdFrame[] {
       need(data, position, 0)
       continue
     }
-    if (magic !== FRAME_MAGIC) throw corrupt('zstd: no frame')
+    if (magic !== FRAME_MAGIC) throw corrupt('zstd: the data is not a zstd frame')
     const header = readFrameHeader(data, position + 4)
     if (header.contentBytes > bytesMax) throw tooLarge(bytesMax)
     if (header.windowBytes > WINDOW_BYTES_MAX && !header.isSingleSegment)
-      throw new DecompressionError('too-large', 'zstd: window above 128 MiB')
+      throw new DecompressionError('too-large', 'zstd: the window size exceeds 128 MiB')
     const blocks = walkBlocks(data, header.end, Math.min(BLOCK_BYTES_MAX, header.windowBytes))
     const end = blocks.end + (header.hasChecksum ? 4 : 0)
     need(data, end, 0)
-    if (header.contentBytes > blocks.bytesBound) throw corrupt('zstd: less than the content size')
+    if (header.contentBytes > blocks.bytesBound)
+      throw corrupt('zstd: the frame is smaller than its declared content size')
     const { contentBytes, windowBytes, isSingleSegment } = header
     frames.push({
       position,
@@ -266,7 +267,7 @@ function zstdFrames(data: Buffer, bytesMax: number): ZstdFrame[] {
     })
     position = end
   }
-  if (frames.length === 0) throw corrupt('zstd: no frame')
+  if (frames.length === 0) throw corrupt('zstd: the data is not a zstd frame')
   return frames
 }
 
@@ -284,7 +285,7 @@ function readFrameHeader(data: Buffer, position: number): FrameHeader {
   need(data, position, 2)
   const descriptor = data[position]!
   const isSingleSegment = (descriptor & 0x20) !== 0
-  if ((descriptor & 0x08) !== 0) throw corrupt('zstd: reserved bit')
+  if ((descriptor & 0x08) !== 0) throw corrupt('zstd: a reserved bit is set in the frame header')
   let at = position + 1
   let windowBytes = 0
   if (!isSingleSegment) {
@@ -295,7 +296,7 @@ function readFrameHeader(data: Buffer, position: number): FrameHeader {
   const dictionaryIdBytes = [0, 1, 2, 4][descriptor & 3]!
   need(data, at, dictionaryIdBytes)
   for (let index = 0; index < dictionaryIdBytes; index++)
-    if (data[at + index] !== 0) throw corrupt('zstd: a dictionary that nobody has')
+    if (data[at + index] !== 0) throw corrupt('zstd: dictionaries are not supported')
   at += dictionaryIdBytes
   const sizeCode = descriptor >> 6
   const sizeBytes = sizeCode === 0 ? (isSingleSegment ? 1 : 0) : 1 << sizeCode
@@ -341,7 +342,7 @@ function walkBlocks(
     const header = data[at]! | (data[at + 1]! << 8) | (data[at + 2]! << 16)
     const type = (header >> 1) & 3
     const size = header >> 3
-    if (type === BLOCK_RESERVED) throw corrupt('zstd: reserved block')
+    if (type === BLOCK_RESERVED) throw corrupt('zstd: a block has the reserved block type')
     at += 3 + (type === BLOCK_RLE ? 1 : size)
     need(data, at, 0)
     bytesBound += type === BLOCK_COMPRESSED ? blockBytesMax : size

@@ -80,7 +80,7 @@ describe('FrameSplitter', () => {
   })
 
   test('grant without a question is an error of the caller', () => {
-    expect(() => new FrameSplitter().grant()).toThrow('no lease')
+    expect(() => new FrameSplitter().grant()).toThrow('did not request it')
   })
 
   test.each([

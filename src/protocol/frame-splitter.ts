@@ -82,7 +82,7 @@ export class FrameSplitter {
   }
 
   push(chunk: Buffer): void {
-    assert(!this.#isLent, 'a lent chunk is kept before the next one comes')
+    assert(!this.#isLent, 'a borrowed read buffer must be copied before the next chunk arrives')
     if (chunk.length > 0) this.#chunks.push(chunk)
   }
 
@@ -119,7 +119,10 @@ export class FrameSplitter {
   filled(count: number): boolean {
     const room = (this.#assembled?.length ?? 0) - this.#assembledStart
     const end = this.#assembledBytes + count
-    assert(this.#chunks.length === 0 && end <= Math.min(room, this.#size), 'only a target is filled')
+    assert(
+      this.#chunks.length === 0 && end <= Math.min(room, this.#size),
+      'a direct read must stay within its target buffer',
+    )
     this.#assembledBytes = end
     return end === this.#size
   }
@@ -143,7 +146,7 @@ export class FrameSplitter {
    * nothing has happened: it does not fit, or fills less than half.
    */
   adopt(buffer: Buffer, count: number): boolean {
-    assert(this.atBoundary, 'a buffer is adopted at a boundary')
+    assert(this.atBoundary, 'a buffer can only be adopted at a frame boundary')
     const size = count < SIZE_BYTES ? 0 : readInt32(buffer, 0)
     if (size <= DIRECT_BYTES_MIN || size > this.#frameBytesMax) return false
     if (size + SIZE_BYTES > buffer.length || 2 * size < buffer.length) return false
@@ -160,7 +163,7 @@ export class FrameSplitter {
 
   /** Grants that the frame of the last `need-lease` may be held; until then `next` repeats that step. */
   grant(): void {
-    assert(this.#state === 'lease', 'no lease was asked for')
+    assert(this.#state === 'lease', 'memory was granted for a frame that did not request it')
     this.#state = 'body'
   }
 

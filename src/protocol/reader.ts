@@ -81,7 +81,7 @@ export class Reader {
       if (byte < 0x80) return value
     }
     const last = this.buffer[this.#take(1)]!
-    if (last > 0x0f) throw new MalformedError('varint over 32 bits')
+    if (last > 0x0f) throw new MalformedError('varint is longer than 32 bits')
     return (value | (last << 28)) >>> 0
   }
 
@@ -101,12 +101,12 @@ export class Reader {
       if (byte < 0x80) return negative ? -(value + 1) / 2 : value / 2
       scale *= 128
     }
-    throw new MalformedError('varint over 64 bits')
+    throw new MalformedError('varint is longer than 64 bits')
   }
 
   string(flexible: boolean): string {
     const text = this.nullableString(flexible)
-    if (text === null) throw new MalformedError('null where a string must be')
+    if (text === null) throw new MalformedError('a non-nullable string is null')
     return text
   }
 
@@ -114,9 +114,9 @@ export class Reader {
     const length = flexible ? this.unsignedVarint() - 1 : this.int16()
     if (length < 0) {
       if (length === -1) return null
-      throw new MalformedError(`string of ${length} bytes`)
+      throw new MalformedError(`invalid string length ${length}`)
     }
-    if (length > STRING_BYTES_MAX) throw new MalformedError(`string of ${length} bytes`)
+    if (length > STRING_BYTES_MAX) throw new MalformedError(`invalid string length ${length}`)
     if (length === 0) return ''
     const position = this.#take(length)
     return this.buffer.utf8Slice(position, position + length)
@@ -125,7 +125,7 @@ export class Reader {
   /** A slice of the frame, not a copy. */
   bytes(flexible: boolean): Buffer {
     const slice = this.nullableBytes(flexible)
-    if (slice === null) throw new MalformedError('null where bytes must be')
+    if (slice === null) throw new MalformedError('a non-nullable bytes field is null')
     return slice
   }
 
@@ -134,7 +134,7 @@ export class Reader {
     const length = flexible ? this.unsignedVarint() - 1 : this.int32()
     if (length < 0) {
       if (length === -1) return null
-      throw new MalformedError(`bytes of length ${length}`)
+      throw new MalformedError(`invalid bytes field length ${length}`)
     }
     const position = this.#take(length)
     return this.buffer.subarray(position, position + length)
@@ -143,7 +143,7 @@ export class Reader {
   /** Reads how many elements follow; refused when the bytes left cannot hold them, each being `elementBytesMin` or more. */
   arrayCount(flexible: boolean, elementBytesMin: number): number {
     const count = this.nullableArrayCount(flexible, elementBytesMin)
-    if (count < 0) throw new MalformedError('null where an array must be')
+    if (count < 0) throw new MalformedError('a non-nullable array is null')
     return count
   }
 
@@ -151,7 +151,9 @@ export class Reader {
   nullableArrayCount(flexible: boolean, elementBytesMin: number): number {
     const count = flexible ? this.unsignedVarint() - 1 : this.int32()
     if (count < -1 || count * elementBytesMin > this.end - this.position) {
-      throw new MalformedError(`array of ${count} elements in ${this.bytesLeft} bytes`)
+      throw new MalformedError(
+        `an array of ${count} elements cannot fit in the remaining ${this.bytesLeft} bytes`,
+      )
     }
     if (count > 0) this.#takeElements(count)
     return count
@@ -206,20 +208,21 @@ export class Reader {
   /** Reads how many tagged fields follow. */
   tagCount(): number {
     const count = this.unsignedVarint()
-    if (count > TAGS_MAX) throw new MalformedError(`${count} tagged fields`)
+    if (count > TAGS_MAX) throw new MalformedError(`too many tagged fields: ${count}`)
     return count
   }
 
   /** The end position of the tagged field whose number was just read. */
   tagEnd(): number {
     const size = this.unsignedVarint()
-    if (size > this.end - this.position) throw new MalformedError(`tagged field of ${size} bytes`)
+    if (size > this.end - this.position)
+      throw new MalformedError(`a tagged field of ${size} bytes extends past the end of the message`)
     return this.position + size
   }
 
   /** Leaves a tagged field that was read: it must have been exactly as long as it said. */
   leaveTag(end: number): void {
-    if (this.position !== end) throw new MalformedError('tagged field of another length than it says')
+    if (this.position !== end) throw new MalformedError('a tagged field does not match its declared length')
   }
 
   /** Passes over the rest of a section whose fields nobody here knows. */
@@ -231,13 +234,17 @@ export class Reader {
   }
 
   #takeElements(count: number): void {
-    if (count > this.elementsLeft) throw new MalformedError(`${count} more elements than a request may have`)
+    if (count > this.elementsLeft)
+      throw new MalformedError(`${count} more array elements would exceed the limit per request`)
     this.elementsLeft -= count
   }
 
   #take(size: number): number {
     const position = this.position
-    if (size > this.end - position) throw new MalformedError(`${size} bytes wanted, ${this.bytesLeft} left`)
+    if (size > this.end - position)
+      throw new MalformedError(
+        `the message is truncated: needed ${size} bytes, but only ${this.bytesLeft} remain`,
+      )
     this.position = position + size
     return position
   }

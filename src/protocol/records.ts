@@ -176,7 +176,7 @@ export interface BatchInput {
  */
 export function encodeBatch(input: BatchInput): Buffer {
   const { records } = input
-  assert(records.length > 0, 'a batch holds a record')
+  assert(records.length > 0, 'a batch must contain at least one record')
   const compression = input.compression ?? 'none'
   const baseTimestamp = records[0]!.timestamp ?? NO_TIMESTAMP
   let maxTimestamp = baseTimestamp
@@ -197,7 +197,7 @@ export function encodeBatch(input: BatchInput): Buffer {
     at = writeVarint(batch, at, sizes[index]!)
     at = writeRecord(batch, at, record, index, (record.timestamp ?? NO_TIMESTAMP) - baseTimestamp)
   }
-  assert(at === batch.length, 'records are as long as they were measured')
+  assert(at === batch.length, 'encoded records must match their computed size')
   const sealed = compression === 'none' ? batch : compressedBatch(compression, batch)
   writeBatchHeader(sealed, 0, sealed.length, {
     baseOffset: input.baseOffset ?? 0,

@@ -20,7 +20,8 @@ export function encodeRecordKey<Value>(write: Write<Value>, type: number, value:
 
 /** The int16 in front of the bytes: the version of a value, the type of a record's key. @throws MalformedError */
 export function prefixOf(bytes: Buffer): number {
-  if (bytes.length < 2) throw new MalformedError(`${bytes.length} bytes where an int16 must be`)
+  if (bytes.length < 2)
+    throw new MalformedError(`expected a 2-byte version number, but got ${bytes.length} bytes`)
   return readInt16(bytes, 0)
 }
 
@@ -31,7 +32,9 @@ export function prefixOf(bytes: Buffer): number {
 export function decodeVersioned<Value>(read: Read<Value>, versionMax: number, bytes: Buffer): Value {
   const version = prefixOf(bytes)
   if (version < 0 || version > versionMax)
-    throw new MalformedError(`version ${version} of at most ${versionMax}`)
+    throw new MalformedError(
+      `unsupported record version ${version}; the highest supported version is ${versionMax}`,
+    )
   return read(new Reader(bytes, 2), version)
 }
 

@@ -10,7 +10,7 @@ export class UnwritableError extends Error {
 
 /** The error that the generated writers throw for a field that has a value and no place. */
 export function unwritable(message: string, field: string, version: number): UnwritableError {
-  return new UnwritableError(`${message}.${field} cannot be carried by version ${version}`)
+  return new UnwritableError(`${message}.${field} is not supported in version ${version}`)
 }
 
 /**
@@ -162,7 +162,8 @@ export class Writer {
 
   #longString(value: string, flexible: boolean): void {
     const size = Buffer.byteLength(value)
-    if (size > STRING_BYTES_MAX) throw new UnwritableError(`string of ${size} bytes`)
+    if (size > STRING_BYTES_MAX)
+      throw new UnwritableError(`a string of ${size} bytes is too long for the Kafka protocol`)
     if (flexible) this.unsignedVarint(size + 1)
     else this.int16(size)
     this.#reserve(size)
@@ -188,7 +189,7 @@ export class Writer {
       this.raw(value)
       return
     }
-    assert(!onePiece, 'a source of records in what must be one piece')
+    assert(!onePiece, 'streamed records cannot be written into a single contiguous buffer')
     if (size === 0) return
     this.#seal()
     this.#pieces.push(value as Buffer | RecordsSource)
@@ -269,7 +270,7 @@ export class Writer {
 
   /** Reserves the 4 bytes in which finishFrame puts the size. They must be the first. */
   beginFrame(): void {
-    assert(this.byteLength === 0, 'a frame begins with its size')
+    assert(this.byteLength === 0, 'a frame must begin with its size')
     this.int32(0)
   }
 

@@ -291,7 +291,10 @@ export class RaftGroup {
   }
 
   #become(role: Role): void {
-    assert(mayFollow(this.#role.name, role.name), `${role.name} does not follow on ${this.#role.name}`)
+    assert(
+      mayFollow(this.#role.name, role.name),
+      `invalid Raft role transition from ${this.#role.name} to ${role.name}`,
+    )
     this.#role = role
   }
 
@@ -310,7 +313,10 @@ export class RaftGroup {
   }
 
   #persist(hardState: HardState): void {
-    assert(hardState.term > this.term || this.#hardState.votedFor === null, 'one vote a term')
+    assert(
+      hardState.term > this.term || this.#hardState.votedFor === null,
+      'a replica must vote at most once per Raft term',
+    )
     this.#hardState = hardState
     this.#isPersisted = false
     this.#newHardState = hardState

@@ -98,7 +98,7 @@ export class Leadership {
 
   /** The mark that begins a change of the voters; null: one is under way, or is not committed. */
   beginningOfChange(commit: LogPosition, voters: readonly ReplicaId[]): Mark | null {
-    assert(voters.length > 0, 'somebody votes')
+    assert(voters.length > 0, 'a Raft group must have at least one voter')
     const last = this.#log.marks.last()
     const { term, minor, voters: before, oldVoters } = last
     if (oldVoters !== null || !isMarkCommitted(last, commit)) return null

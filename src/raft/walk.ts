@@ -111,7 +111,10 @@ export function endOf(position: LogPosition, entries: readonly Entry[]): LogPosi
  * of `previous`. null: the log was never filled, or begins behind.
  */
 export function agreementHint(log: ReplicatedLog, previous: LogPosition): LogPosition | null {
-  assert(!contains(log, previous), 'a log that contains a position agrees there')
+  assert(
+    !contains(log, previous),
+    'the search for a divergence point must start at a position that the log does not contain',
+  )
   const { marks } = log
   const index = marks.floor(previous.term, previous.minor)
   if (index < 0 || marks.at(index).term < 0) return null

@@ -68,7 +68,7 @@ describe('three brokers', () => {
     const { peerPort } = brokers[0]!
     const settings = { 'peer.listener': '127.0.0.1:0', 'peer.join': `127.0.0.1:${peerPort}` }
     await expect(MemoryBroker.start({ ...settings, 'peer.secret': 'another secret' })).rejects.toThrow(
-      'do not have the same secret',
+      'peer.secret differs',
     )
   })
 

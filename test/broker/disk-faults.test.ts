@@ -37,7 +37,7 @@ describe('a full disk', () => {
     for (const { errorCode, errorMessage } of met)
       expect([errorCode, errorMessage]).toEqual([
         ERROR_CODES.KAFKA_STORAGE_ERROR,
-        'the disk is full: the batch may yet be written',
+        "the broker's disk is full: the batch may still be written later",
       ])
     expect((await produce(client, 't', batchOf(['refused']))).errorCode).toBe(ERROR_CODES.KAFKA_STORAGE_ERROR)
     const { records } = await fetchOne(client, 't', { fetchOffset: 0 })
@@ -51,8 +51,8 @@ describe('a full disk', () => {
       }
     }
     expect((await advanceUntilSettled(environment, after())).errorCode).toBe(0)
-    expect(lines.filter((line) => line.includes('the disk is full'))).toHaveLength(1)
-    expect(lines.filter((line) => line.includes('has room again'))).toHaveLength(1)
+    expect(lines.filter((line) => line.includes('disk is full'))).toHaveLength(1)
+    expect(lines.filter((line) => line.includes('disk space is available again'))).toHaveLength(1)
   })
 
   it('has a repetition of what was queued find its original, and stores nothing twice', async () => {
@@ -123,8 +123,8 @@ describe('a full disk, and a stop in good order', () => {
     fileSystem.capacityBytes = fileSystem.usedBytes() + 10
     expect((await produce(client, 't', batchOf(['x'.repeat(5000)]))).errorCode).not.toBe(0)
     await advanceUntilSettled(environment, broker.stop())
-    expect(lines.filter((line) => line.includes('the disk is full'))).toHaveLength(1)
-    expect(lines.filter((line) => line.includes('has room again'))).toEqual([])
+    expect(lines.filter((line) => line.includes('disk is full'))).toHaveLength(1)
+    expect(lines.filter((line) => line.includes('disk space is available again'))).toEqual([])
   })
 
   it('ends, and so does the next start, which finds everything that was acknowledged', async () => {
@@ -207,13 +207,13 @@ describe('a full disk, and topics', () => {
     }
     refuse()
     await advanceUntilSettled(environment, created(broker, 'new'))
-    expect(lines.filter((line) => line.includes('cannot be opened'))).toHaveLength(1)
+    expect(lines.filter((line) => line.includes('failed to open'))).toHaveLength(1)
     await advanceUntilSettled(environment, broker.restart())
     const client = await broker.connect()
     expect((await produce(client, 't', batchOf(['its neighbour']))).errorCode).toBe(0)
     expect((await produce(client, 'new', batchOf(['x']))).errorCode).not.toBe(0)
     fileSystem.onOperation = null
-    await until(() => lines.some((line) => line.includes('there is room for the topic')), { environment })
+    await until(() => lines.some((line) => line.includes('opened a topic that was waiting')), { environment })
     expect((await advanceUntilSettled(environment, produce(client, 'new', batchOf(['x'])))).errorCode).toBe(0)
   })
 })
@@ -255,7 +255,7 @@ describe('a file that the disk does not give', () => {
           expect(listed.topics[0]!.partitions[0]!.errorCode).toBe(ERROR_CODES.KAFKA_STORAGE_ERROR)
           expect((await produce(client, 'u', batchOf(['goes on']))).errorCode).toBe(0)
         }
-        expect(lines.filter((line) => line.includes('a log cannot be read'))).toHaveLength(1)
+        expect(lines.filter((line) => line.includes('failed to read a partition log'))).toHaveLength(1)
         expect(lost).toBeLessThan(2)
         fileSystem.onOperation = null
         expect((await fetchOne(client, 't', { fetchOffset: 0 })).errorCode).toBe(0)

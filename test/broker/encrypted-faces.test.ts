@@ -116,7 +116,9 @@ it.each(['PLAINTEXT', 'SSL'])(
     const map = { 'listener.security.protocol.map': `PLAINTEXT:PLAINTEXT,PEER:${protocol}` }
     const broker = await MemoryBroker.start({ ...certificates, ...map, 'peer.listener': ':0' }, { logger })
     onTestFinished(() => broker.stop())
-    expect(lines.join('\n').includes('whoever reaches the port for brokers')).toBe(protocol === 'PLAINTEXT')
+    expect(lines.join('\n').includes('the inter-broker listener has no authentication')).toBe(
+      protocol === 'PLAINTEXT',
+    )
   },
 )
 

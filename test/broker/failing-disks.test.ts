@@ -14,7 +14,7 @@ const LOOKED_AT_MS = 61_000
 const SLOW_SYNC_MS = 4_500
 
 async function started(): Promise<Member> {
-  cluster = await MemoryCluster.start({ 'connections.max.silent.ms': '0' })
+  cluster = await MemoryCluster.start({ 'connections.first.byte.timeout.ms': '0' })
   await cluster.createTopic('t')
   const leader = await cluster.leaderOf('t')
   expect((await cluster.done(produce(leader.client, 't', batchOf(['before'])))).errorCode).toBe(0)
@@ -43,7 +43,7 @@ describe('a leader whose disk', () => {
     await cluster.pass(LOOKED_AT_MS)
     const { by } = await cluster.produce('t', 'after', others(leader))
     expect(by).not.toBe(leader)
-    expect(leader.lines.some((line) => line.includes('somebody has removed a file'))).toBe(true)
+    expect(leader.lines.some((line) => line.includes('was deleted by another process'))).toBe(true)
   })
 
   test('F5: hangs is followed by another within seconds, and leads again when it answers', async () => {
@@ -61,7 +61,7 @@ describe('a leader whose disk', () => {
     letGo()
     leader.broker.fileSystem.delay = () => Promise.resolve()
     const isWell = ({ lines }: Member): boolean =>
-      lines.some((line) => line.includes('may lead partitions again'))
+      lines.some((line) => line.includes('can lead partitions again'))
     await cluster.until(() => isWell(leader))
   })
 
@@ -93,8 +93,9 @@ describe('disks that are slow', () => {
     await started()
     cluster.members.forEach(slowDown)
     const handedOver = (): number =>
-      cluster.members.flatMap(({ lines }) => lines.filter((line) => line.includes('others lead until')))
-        .length
+      cluster.members.flatMap(({ lines }) =>
+        lines.filter((line) => line.includes('leadership to other brokers until')),
+      ).length
     for (let count = 0; count < 4; count++) await cluster.produce('t', 'late')
     const before = handedOver()
     for (let count = 0; count < 12; count++) await cluster.produce('t', 'late')

@@ -36,7 +36,8 @@ function flip({ broker }: Member, at: number): void {
   broker.fileSystem.poke(PATH, at, Buffer.from([bytes[at]! ^ 0x10]))
 }
 
-const isHealed = ({ lines }: Member): boolean => lines.some((line) => line.includes('were brought back'))
+const isHealed = ({ lines }: Member): boolean =>
+  lines.some((line) => line.includes('repaired corrupt records'))
 
 describe('a batch that the disk has changed', () => {
   test('is not sent to a follower that lacks it, which gets it once it is whole again', async () => {
@@ -55,7 +56,7 @@ describe('a batch that the disk has changed', () => {
     await cluster.until(() => isHealed(leader))
     await cluster.until(() => late.broker.fileSystem.peek(PATH).equals(bytes))
     const strange = cluster.members.flatMap(({ lines }) =>
-      lines.filter((line) => line.includes('nobody understands')),
+      lines.filter((line) => line.includes('message of an unknown type')),
     )
     expect(strange).toEqual([])
   })
@@ -106,7 +107,7 @@ describe('a batch that the disk has changed', () => {
       flip(leader, 3 * VALUE.length)
     }
     await cluster.done(follower.broker.restartInPlace(whileItIsDown))
-    await cluster.until(() => leader.lines.some((line) => line.includes('with or without them')))
+    await cluster.until(() => leader.lines.some((line) => line.includes('uncommitted records are corrupt')))
     await cluster.produce('t', 'committed too', [
       leader,
       { ...follower, client: await follower.broker.connect() },
@@ -119,7 +120,8 @@ describe('a batch that the disk has changed', () => {
   test('R-6: stays damaged where no other copy is whole, and is never passed over', async () => {
     const { leader, bytes } = await filled({ 'log.scrub.interval.ms': '100' })
     for (const member of cluster.members) flip(member, 3 * (bytes.length / BATCHES) + 5000)
-    const isSaid = ({ lines }: Member): boolean => lines.some((line) => line.includes('records are damaged'))
+    const isSaid = ({ lines }: Member): boolean =>
+      lines.some((line) => line.includes('found corrupt records'))
     await cluster.until(() => cluster.members.every(isSaid))
     await cluster.pass(5000)
     expect(cluster.members.some(isHealed)).toBe(false)
@@ -163,7 +165,8 @@ describe('records that no broker of a cluster has whole', () => {
     const { leader, bytes } = await filled({ 'log.scrub.interval.ms': '5000' })
     const batchLength = bytes.length / BATCHES
     for (const member of cluster.members) flip(member, 3 * batchLength + 5000)
-    const isSaid = ({ lines }: Member): boolean => lines.some((line) => line.includes('records are damaged'))
+    const isSaid = ({ lines }: Member): boolean =>
+      lines.some((line) => line.includes('found corrupt records'))
     await cluster.until(() => cluster.members.every(isSaid))
     const io = new FakeIo()
     const options = { acceptLoss: true, yes: true }
@@ -234,7 +237,7 @@ describe('a compacted log of which the disk has changed a batch', () => {
       .map((name) => `/data/t-0/${name}`)
       .find((path) => fileSystem.peek(path).length > VALUE.length)!
     fileSystem.poke(file, 5000, Buffer.from([fileSystem.peek(file)[5000]! ^ 1]))
-    await cluster.until(() => hurt.lines.some((line) => line.includes('is begun anew')))
+    await cluster.until(() => hurt.lines.some((line) => line.includes('discarded a corrupt compacted log')))
     await cluster.pass(2000)
     expect(await readAt(hurt, 40)).toEqual(before)
   })

@@ -49,7 +49,7 @@ describe('a broker that joins a cluster', () => {
     const first = await start()
     const others = { 'peer.join': `127.0.0.1:${first.peerPort}`, 'node.id': '2' }
     await start(others)
-    await expect(start(others)).rejects.toThrow('Another broker is registered as 2, and runs')
+    await expect(start(others)).rejects.toThrow('Broker id 2 is in use by another broker that is running')
   })
 
   it('does not start where its directory belongs to another one', async () => {
@@ -58,7 +58,7 @@ describe('a broker that joins a cluster', () => {
     const other = await MemoryBroker.start(SETTINGS, { fileSystem })
     await other.stop()
     const joining = start({ 'peer.join': `127.0.0.1:${first.peerPort}` }, fileSystem)
-    await expect(joining).rejects.toThrow(`in the cluster ${other.broker.clusterId}`)
+    await expect(joining).rejects.toThrow(`belongs to cluster ${other.broker.clusterId}`)
   })
 })
 
@@ -104,7 +104,7 @@ it('brokers that are started with one list of addresses have nothing to warn of'
   const { logger, lines } = keptLog('warn')
   const listed = (at: number) =>
     start(
-      { 'peer.listener': founders[at]!, 'peer.founders': founders.join() },
+      { 'peer.listener': founders[at]!, 'peer.initial.brokers': founders.join() },
       new MemoryFileSystem(),
       logger,
     )
@@ -117,6 +117,6 @@ it('a broker that stops in order is no reason for others to warn', async () => {
   const first = await start({}, new MemoryFileSystem(), logger)
   await start({ 'peer.join': `127.0.0.1:${first.peerPort}` })
   await brokers.pop()!.stop()
-  await until(() => lines.some((line) => line.startsWith('INFO a broker has stopped node=2')))
+  await until(() => lines.some((line) => line.startsWith('INFO another broker shut down node=2')))
   expect(lines.filter((line) => line.startsWith('WARN'))).toEqual([])
 })

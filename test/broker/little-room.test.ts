@@ -16,7 +16,7 @@ afterEach(() => cluster.stop())
 
 /** Brokers whose topic `large` has some megabytes, and `t` a record. */
 async function started(count: number, settings: Readonly<Record<string, string>> = {}): Promise<void> {
-  cluster = await MemoryCluster.start({ 'connections.max.silent.ms': '0', ...settings }, count)
+  cluster = await MemoryCluster.start({ 'connections.first.byte.timeout.ms': '0', ...settings }, count)
   for (const name of ['large', 't'])
     expect(
       await cluster.done(createTopics(cluster.members[0]!.client, [name], {}, { replicationFactor: count })),
@@ -42,10 +42,10 @@ describe('a disk with little room', () => {
     await started(1)
     const [only] = cluster.members
     leave(only!, 8 * MIB)
-    await cluster.until(() => says(only!, 'there is little room left'))
+    await cluster.until(() => says(only!, 'disk space is low'))
     expect((await answerOf(only!)).errorCode).toBe(NONE)
     leave(only!, 50 * MIB)
-    await cluster.until(() => says(only!, 'there is enough room on the disk again'))
+    await cluster.until(() => says(only!, 'free disk space is back to normal'))
   })
 
   it('that is the only one has records refused, and topics deleted: then there is room again', async () => {
@@ -55,7 +55,7 @@ describe('a disk with little room', () => {
     await cluster.pass(5000)
     expect(await answerOf(only!)).toMatchObject({
       errorCode: KAFKA_STORAGE_ERROR,
-      errorMessage: 'there is hardly any room left on the disk',
+      errorMessage: 'the broker is critically low on disk space',
     })
     await deleteLarge(only!)
     await cluster.pass(3000)
@@ -81,7 +81,7 @@ describe('a disk with little room', () => {
     leave(only!, 0)
     const { responses } = await deleteLarge(only!)
     expect(responses[0]!.errorCode).toBe(NONE)
-    expect(says(only!, 'the reserve is given back')).toBe(true)
+    expect(says(only!, 'released the reserved space')).toBe(true)
     await cluster.pass(5000)
     expect((await answerOf(only!)).errorCode).toBe(NONE)
   })
@@ -97,10 +97,10 @@ describe('a disk with little room', () => {
   })
 
   it('gets no new replicas while others have room', async () => {
-    cluster = await MemoryCluster.start({ 'connections.max.silent.ms': '0' }, 4)
+    cluster = await MemoryCluster.start({ 'connections.first.byte.timeout.ms': '0' }, 4)
     const [low, asked] = cluster.members
     leave(low!, 8 * MIB)
-    await cluster.until(() => says(low!, 'there is little room left'))
+    await cluster.until(() => says(low!, 'disk space is low'))
     await cluster.pass(3000)
     const made = createTopics(asked!.client, ['new'], {}, { partitions: 20, replicationFactor: 3 })
     expect(await cluster.done(made)).toBe(0)

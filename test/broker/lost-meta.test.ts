@@ -26,5 +26,5 @@ it.each(['none', '127.0.0.1:0'])(
 
 it('a broker does not take the logs of another one for its own where meta.properties is lost', async () => {
   const fileSystem = await withoutMeta({ 'node.id': '5' })
-  await expect(MemoryBroker.start({ 'node.id': '6' }, { fileSystem })).rejects.toThrow('those of node 5')
+  await expect(MemoryBroker.start({ 'node.id': '6' }, { fileSystem })).rejects.toThrow('belong to node 5')
 })

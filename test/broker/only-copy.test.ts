@@ -47,7 +47,7 @@ test('of three brokers one goes on alone where the others are gone for good, and
   const { errorCode, highWatermark } = await cluster.done(fetchOne(client, 't', { fetchOffset: 0 }))
   expect([errorCode, highWatermark]).toEqual([0, 2])
   const disk = new MemoryFileSystem()
-  const isFenced = (): boolean => member.lines.some((line) => line.includes('is not heard'))
+  const isFenced = (): boolean => member.lines.some((line) => line.includes('is unreachable and was fenced'))
   await cluster.until(isFenced)
   await cluster.join({ 'node.id': '2' }, disk)
   const whole = left!.broker.fileSystem.peek(PATH)

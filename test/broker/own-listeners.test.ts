@@ -92,7 +92,7 @@ it('an API key has a part of the rights of its owner, and makes no others', asyn
   expect((await ask(key, 'GET', '/v1/topics/orders/records')).status).toBe(200)
   expect(await ask(key, 'POST', '/v1/topics/orders/records', { value: 'two' })).toMatchObject({
     status: 403,
-    body: { detail: "this API key of ann lacks the right 'write' on the topic orders" },
+    body: { detail: "this API key of user ann does not have the 'write' permission on topic orders" },
   })
   expect((await ask(key, 'POST', '/v1/api-keys', {})).status).toBe(403)
   expect((await ask('ann', 'POST', '/v1/api-keys', { owner: 'admin' })).status).toBe(403)

@@ -137,7 +137,7 @@ describe.each(['none', 'gzip', 'lz4'] as const)('the latest timestamp of a batch
     )
     expect(refused).toMatchObject({ errorCode: ERROR_CODES.INVALID_TIMESTAMP, baseOffset: -1 })
     expect(refused.recordErrors.map(({ batchIndex }) => batchIndex)).toEqual([1, 2])
-    expect(refused.errorMessage).toContain('3600000 ms ahead')
+    expect(refused.errorMessage).toContain('3600000 ms in the future')
   })
 
   it('is the broker’s where it stamps them, and nothing is out of range', async () => {

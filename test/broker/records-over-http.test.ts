@@ -163,10 +163,10 @@ describe('a request for records', () => {
     [
       'a long number',
       '12345678901234567890',
-      /number in 'value' that would be stored as another: send the JSON as a text/,
+      /number in 'value' that is too large to store exactly: send the JSON as a string/,
     ],
-    ['a longer one', '{"wei":[1234567890123456789012]}', /would be stored as another/],
-    ['one without an end', '{"a":1e999}', /would be stored as another/],
+    ['a longer one', '{"wei":[1234567890123456789012]}', /too large to store exactly/],
+    ['one without an end', '{"a":1e999}', /too large to store exactly/],
     ['50,000 arrays', '['.repeat(50_000) + ']'.repeat(50_000), /nested too deeply/],
     ['__proto__', '{"__proto__":1}', /not valid JSON, or contains the forbidden key __proto__/],
   ])('with JSON that cannot be stored as it is, is refused: %s', async (_what, json, detail) => {

@@ -30,7 +30,7 @@ async function refusalOf(mechanism: string, ...messages: readonly Buffer[]): Pro
   for (const authBytes of messages)
     codes.push((await client.call('SaslAuthenticate', 2, { authBytes })).errorCode)
   expect(codes.at(-1)).toBe(ERROR_CODES.SASL_AUTHENTICATION_FAILED)
-  return lines.find((line) => line.startsWith('INFO a client is refused')) ?? ''
+  return lines.find((line) => line.startsWith('INFO client authentication failed')) ?? ''
 }
 
 const plain = (...parts: readonly string[]): Promise<string> =>
@@ -56,7 +56,7 @@ it('so it is for clients of HTTP', async () => {
   const ask = async (authorization: string): Promise<string> => {
     lines.length = 0
     expect((await fetch(`${broker.httpUrl}/v1/topics`, { headers: { authorization } })).status).toBe(401)
-    return lines.find((line) => line.startsWith('INFO a client is refused')) ?? ''
+    return lines.find((line) => line.startsWith('INFO client authentication failed')) ?? ''
   }
   expect(await ask(`Basic ${btoa('alice:wrong')}`)).toMatch(/ listener=HTTP client=127.0.0.1 user=alice$/)
   expect(await ask(`Basic ${btoa('alice-secret:')}`)).toMatch(/ user=\(unknown\)$/)

@@ -24,7 +24,7 @@ test.each([
       }
     }
     const restarted = cluster.done(broker.restartInPlace(whileItIsDown))
-    await expect(restarted).rejects.toThrow('the cluster has removed this broker')
+    await expect(restarted).rejects.toThrow('this broker was removed from the cluster')
   },
   30_000,
 )

@@ -23,7 +23,7 @@ async function damagedAt(
   const logger = {
     ...silentLogger,
     error: (message: string, fields: LogFields = {}) => {
-      if (!message.startsWith('records are damaged')) return
+      if (!message.startsWith('found corrupt records')) return
       said.push(fields)
       heard()
     },
@@ -49,7 +49,7 @@ describe('a bit that the disk has changed', () => {
         topic: 't',
         partition: 0,
         path: PATH,
-        fault: 'bad-crc',
+        reason: 'bad-crc',
         firstOffset: 3,
         lastOffset: 3,
       }),

@@ -143,7 +143,9 @@ for (const starved of ['words', '__millrace_word_count'])
       await inTime(createTopics(await broker.connect(), ['words']))
       if (isAtStart) await inTime(broker.restart())
       fileSystem.onOperation = null
-      await until(() => lines.some((line) => line.includes('there is room for the topic')), { environment })
+      await until(() => lines.some((line) => line.includes('opened a topic that was waiting')), {
+        environment,
+      })
       await inTime(say(await broker.connect(), 0, 'a'))
       for (let count = 0; count !== 1; await inTime(nextTurn())) {
         const reply = await inTime(system.port.query('a', { word: 'a' }))

@@ -26,8 +26,10 @@ test('a broker whose disk was lost comes back under its number as another one: i
   // Until it has been missed for a while nobody takes its place: the new one waits.
   const disk = new MemoryFileSystem()
   const back = await cluster.join({ 'node.id': `${nodeId}` }, disk)
-  expect(cluster.members.some(({ lines }) => lines.some((line) => line.includes('is not heard')))).toBe(true)
-  expect(back.lines.some((line) => line.includes('and runs or has just stopped'))).toBe(true)
+  expect(
+    cluster.members.some(({ lines }) => lines.some((line) => line.includes('is unreachable and was fenced'))),
+  ).toBe(true)
+  expect(back.lines.some((line) => line.includes('is running or stopped only recently'))).toBe(true)
   expect(back.broker.broker.nodeId).toBe(nodeId)
   const whole = leader.broker.fileSystem.peek(PATH)
   const isThere = async (): Promise<boolean> =>
@@ -48,5 +50,7 @@ test('R-1: a broker whose journal is gone does not start: it would take each of 
     for (const name of await disk.list('/data'))
       if (name.startsWith('raft.')) await disk.unlink(`/data/${name}`)
   }
-  await expect(cluster.done(broker.restartInPlace(loseJournal))).rejects.toThrow('the journal is gone')
+  await expect(cluster.done(broker.restartInPlace(loseJournal))).rejects.toThrow(
+    'the journal file is missing',
+  )
 })

@@ -145,7 +145,7 @@ describe('sizes and counts', () => {
     const size = Buffer.alloc(4)
     size.writeInt32BE(body.length)
     await closedAt(Buffer.concat([size, body]))
-    expectLine('more elements than a request may have')
+    expectLine('more array elements would exceed the limit')
     await expectServed()
   })
 
@@ -248,7 +248,7 @@ describe('what is small on the wire and large behind it', () => {
     for (const batch of [bomb, crowd]) {
       const { errorCode, errorMessage } = await produce(neighbour, 'compacted', Buffer.from(batch))
       expect(errorCode).toBe(ERROR_CODES.MESSAGE_TOO_LARGE)
-      expect(errorMessage).toContain('at most 200000 records')
+      expect(errorMessage).toContain('limited to 200000 records')
     }
     await expectServed()
   })

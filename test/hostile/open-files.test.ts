@@ -31,7 +31,7 @@ test('clients that take every descriptor they can get leave the logs theirs, and
     settings: {
       'log.segment.bytes': '1048576',
       'offsets.topic.num.partitions': '1',
-      'connections.max.silent.ms': '0',
+      'connections.first.byte.timeout.ms': '0',
     },
   })
   const producer = await WireClient.open(broker.port)
@@ -40,7 +40,7 @@ test('clients that take every descriptor they can get leave the logs theirs, and
   // Every other one begins a segment.
   const batch = batchOf(['x'.repeat(600_000)])
   for (let count = 0; count < 20; count++) expect((await produce(producer, 't', batch)).errorCode).toBe(0)
-  expect(broker.log.match(/open files used up/g)).toHaveLength(1)
+  expect(broker.log.match(/out of file descriptors/g)).toHaveLength(1)
   producer.close()
   for (const socket of sockets.splice(0)) socket.destroy()
   const late = await reconnected()

@@ -170,7 +170,7 @@ export class DiskWorld {
   async #check(): Promise<void> {
     const values = new Map<number, string>()
     for (const { id, partition, lines } of this.#group.replicas) {
-      const contradiction = lines.find((line) => line.includes('has committed other records'))
+      const contradiction = lines.find((line) => line.includes('committed records differ'))
       if (contradiction !== undefined) throw new Error(`${id} says: ${contradiction}`)
       const found = await valuesOf(partition!.log)
       for (const [offset, value] of found) {

@@ -6,7 +6,7 @@ import {
   type EntryChange,
 } from '../../src/security/access-store.ts'
 
-const NAMED_TWICE = 'The resource is named more than once'
+const NAMED_TWICE = 'The resource appears more than once in the request'
 
 /** The tables of access in memory: each change is made at once, and one entry is changed once at a time, as in the metadata of a cluster. */
 export class MemoryAccessStore implements AccessStore {

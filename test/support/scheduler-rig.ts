@@ -140,7 +140,7 @@ export class SchedulerRig {
         if (record.headers === undefined) this.history.push(JSON.parse(String(record.value)))
         else this.fired.push(firedOf(record))
     for (const { ticket, reply } of replies) {
-      expect(this.answers[ticket], 'a ticket is answered once').toBeUndefined()
+      expect(this.answers[ticket], 'a pending request must get only one response').toBeUndefined()
       this.answers[ticket] = reply
     }
     for (const timer of timers)

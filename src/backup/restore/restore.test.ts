@@ -110,13 +110,15 @@ describe('a restored cluster', () => {
   it('is not made where there is something, and a broker refuses one that was broken off', async () => {
     const broker = await MemoryBroker.start()
     const backups = await backUp(broker)
-    await expect(backups.restore(undefined, broker.fileSystem)).rejects.toThrow(/there is something in it/)
+    await expect(backups.restore(undefined, broker.fileSystem)).rejects.toThrow(/the directory is not empty/)
     const backup = (await backups.repository.latest())!
     const fileSystem = new MemoryFileSystem()
     for (const { key } of await backups.store.list('packs/')) await backups.store.delete(key)
     await expect(backups.restore(backup, fileSystem)).rejects.toThrow(/./)
-    await expect(openDirectory(fileSystem)).rejects.toThrow(/a restore was broken off here/)
-    await expect(MemoryBroker.start({}, { fileSystem })).rejects.toThrow(/a restore was broken off here/)
+    await expect(openDirectory(fileSystem)).rejects.toThrow(/a restore into this directory was interrupted/)
+    await expect(MemoryBroker.start({}, { fileSystem })).rejects.toThrow(
+      /a restore into this directory was interrupted/,
+    )
   })
 
   it('says that the disk is too small, at once or when others have filled it meanwhile', async () => {
@@ -160,7 +162,7 @@ describe('a restored cluster', () => {
       })
       disk.onOperation = null
       if ((await disk.stat('/data/meta.properties')) !== null)
-        await expect(openDirectory(disk)).rejects.toThrow(/a restore was broken off/)
+        await expect(openDirectory(disk)).rejects.toThrow(/a restore into this directory was interrupted/)
       refusedCount++
     }
     expect(refusedCount).toBeGreaterThan(operationCount / 2)

@@ -62,10 +62,9 @@ export class AccessTables implements AccessStore {
         })),
       })),
     })
-    if ('refused' in outcome)
-      return changes.map(() => 'The metadata of the cluster cannot be changed at the moment')
+    if ('refused' in outcome) return changes.map(() => 'Cluster metadata is temporarily read-only; try again')
     return outcome.alterations.map(({ errorCode, message }) =>
-      errorCode === ERROR_CODES.NONE ? null : (message ?? 'It was refused'),
+      errorCode === ERROR_CODES.NONE ? null : (message ?? 'The controller rejected the change'),
     )
   }
 

@@ -30,7 +30,7 @@ export function adminPorts(
 ): AdminPorts {
   const { metadata, registry, localTopics, elections, quorum, quotas } = services
   const metadataPartition = registry.ownPartition(METADATA_TOPIC)
-  assert(metadataPartition !== undefined, 'the metadata log is open')
+  assert(metadataPartition !== undefined, 'the metadata log must be open')
   return {
     metadata,
     options,

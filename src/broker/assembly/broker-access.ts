@@ -18,7 +18,7 @@ class BrokerLogin implements ConnectionLogin {
   async logIn(connection: Connection): Promise<void> {
     const isLogin = true
     const shaken = await connection.request('SaslHandshake', { mechanism: CLUSTER_MECHANISM }, { isLogin })
-    if (shaken.errorCode !== 0) throw new KafkaError(shaken.errorCode, 'log in as a broker')
+    if (shaken.errorCode !== 0) throw new KafkaError(shaken.errorCode, 'authenticate as a broker')
     const nonce = this.#randomBytes(NONCE_BYTES)
     const { authBytes: challenge } = await connection.request(
       'SaslAuthenticate',
@@ -26,9 +26,10 @@ class BrokerLogin implements ConnectionLogin {
       { isLogin },
     )
     const proof = answerToBroker({ key: this.#key(), binding: connection.channelBinding }, nonce, challenge)
-    if (proof === null) throw new BadAnswerError('it is not a broker of this cluster')
+    if (proof === null)
+      throw new BadAnswerError('the remote server failed to prove that it is a broker of this cluster')
     const { errorCode } = await connection.request('SaslAuthenticate', { authBytes: proof }, { isLogin })
-    if (errorCode !== 0) throw new KafkaError(errorCode, 'log in as a broker')
+    if (errorCode !== 0) throw new KafkaError(errorCode, 'authenticate as a broker')
   }
 }
 

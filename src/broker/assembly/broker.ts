@@ -83,7 +83,7 @@ export class Broker {
   private constructor(parts: Parts) {
     this.#parts = parts
     parts.directory.onFailure = (error) => {
-      parts.settings.logger.error('the data directory has failed', {
+      parts.settings.logger.error('data directory failed, shutting down', {
         path: error.path,
         reason: error.message,
       })
@@ -257,10 +257,13 @@ async function observe(settings: BrokerSettings): Promise<Observation | null> {
   } catch (error) {
     if (settings.mayBeWithoutHttp !== true || !isOfSystem(error)) throw error
     const address = settings.options.get('http.listener')
-    settings.logger.warn('nothing is served over HTTP; --http HOST:PORT chooses another address', {
-      address,
-      reason: error.message,
-    })
+    settings.logger.warn(
+      'failed to open the HTTP listener, continuing without HTTP; choose another address with --http HOST:PORT',
+      {
+        address,
+        reason: error.message,
+      },
+    )
     return null
   }
 }

@@ -32,7 +32,9 @@ export class ClusterKey {
       // The key may be there already, and this broker be behind.
       const refusal = (await catchUp(this.#store, this.#random(MARK_BYTES))) ?? (await this.#write())
       if (refusal === null) return
-      this.#logger.warn('the key of the cluster cannot be written yet', { reason: refusal })
+      this.#logger.warn("failed to store the cluster's secret key in the metadata log; will retry", {
+        reason: refusal,
+      })
       await new Promise<void>((resolve) => this.#environment.setTimer(RETRY_MS, resolve))
     }
   }

@@ -68,7 +68,7 @@ async function refuseWithoutJournal({
   throw new StorageError(
     'corrupt',
     `${dataDirectory}/${JOURNAL_NAME}`,
-    'the journal is gone, and with it what this broker has promised to others: let it begin with an empty directory, as with a new disk',
+    "the journal file is missing, so this broker's Raft terms and votes are lost: restart the broker with an empty data directory, as after a disk replacement",
   )
 }
 
@@ -93,22 +93,24 @@ export async function openMember(
     const isClosed = options.get('peer.secret') !== null || options.protocolOf('PEER').endsWith('SSL')
     if (!isClosed && !isLoopback(options.peerListener!.host))
       logger.warn(
-        'whoever reaches the port for brokers can do what a broker can: give all brokers the same peer.secret, or keep strangers away',
+        'the inter-broker listener has no authentication, so any host that reaches it can act as a broker; set the same peer.secret on all brokers, or firewall the port',
         { address: options.get('peer.listener') },
       )
     if (isWildcard(options.peerListener!.host) && options.get('peer.advertised.listener') === null) {
       const address = formatHostAndPort(member.address)
-      logger.info(
-        'other brokers are told to find this one here, unless peer.advertised.listener says where',
-        { address },
-      )
+      logger.info('advertising this address to other brokers; set peer.advertised.listener to override it', {
+        address,
+      })
     }
     return member
   } catch (error) {
     const isAlone = directory.get(METADATA_TOPIC, 0)?.replica.hasOtherVoters !== true
     if (settings.mayBeAlone !== true || hasJoined || !isAlone) throw error
     const reason = error instanceof Error ? error.message : String(error)
-    logger.warn('other brokers cannot join this one', { address: options.get('peer.listener'), reason })
+    logger.warn(
+      'failed to open the inter-broker listener; running standalone, and other brokers cannot join',
+      { address: options.get('peer.listener'), reason },
+    )
     return null
   }
 }

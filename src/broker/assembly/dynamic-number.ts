@@ -37,7 +37,7 @@ export function dynamicOption<Name extends BrokerOptionName>(
     if (dynamic.broker === known.broker && dynamic.cluster === known.cluster) return value
     const text = explainBrokerOption(name, options, dynamic).value ?? ''
     const parsed = parseOption(name, brokerOptions[name], text)
-    assert('value' in parsed, `${name} was checked when it was set`)
+    assert('value' in parsed, `the stored value of config ${name} must be valid`)
     known = dynamic
     value = parsed.value as BrokerOptionValues[Name]
     return value

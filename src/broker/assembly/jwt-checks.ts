@@ -52,15 +52,18 @@ function unsecuredChecksOf(
   const jaas = jaasOptions(options.ofListener(listener, 'OAUTHBEARER').get('sasl.jaas.config') ?? '')
   if (![...jaas.keys()].some((name) => name.startsWith(UNSECURED)))
     throw new OptionsError([
-      `${KEY_SET_URL}: clients of ${listener} authenticate by OAUTHBEARER, whose tokens are checked with the keys there`,
+      `${KEY_SET_URL} is required: listener ${listener} uses OAUTHBEARER and needs these keys to verify tokens`,
     ])
   if (!isEncrypted(options, listener) && !isLocal(options, listener))
     throw new OptionsError([
-      `${KEY_SET_URL}: without it anybody can make tokens, and others than this machine reach ${listener}`,
+      `${KEY_SET_URL} is required: listener ${listener} accepts remote connections, and unsigned tokens can be forged`,
     ])
-  logger.warn('tokens without a signature are taken: whoever reaches the listener can be any user', {
-    listener,
-  })
+  logger.warn(
+    'unsigned OAUTHBEARER tokens are accepted: any client of this listener can impersonate any user',
+    {
+      listener,
+    },
+  )
   const rules: JwtRules = {
     userClaim: jaas.get(`${VALIDATOR}PrincipalClaimName`) ?? 'sub',
     scopeClaim: jaas.get(`${VALIDATOR}ScopeClaimName`) ?? 'scope',

@@ -68,7 +68,7 @@ export class LimitPorts {
           ...around,
         }),
       )
-      logger.info('serving clients of Redis', { ...this.#resp })
+      logger.info('serving the Redis protocol', { ...this.#resp })
     }
   }
 

@@ -104,7 +104,7 @@ export class ListenerLogins {
     if (name === 'PLAIN') return new PlainMechanism(this.#usersOf(listener))
     if (name === 'OAUTHBEARER')
       return new OauthBearerMechanism(jwtChecksOf(this.#settings.options, listener, this.#settings))
-    throw new OptionsError([`sasl.enabled.mechanisms: ${name} is not served`])
+    throw new OptionsError([`sasl.enabled.mechanisms: mechanism ${name} is not supported`])
   }
 
   /** The users of the metadata, and those of the listener's own options, as Kafka has them. */

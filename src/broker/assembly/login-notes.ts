@@ -35,13 +35,13 @@ export class LoginNotes {
 
   /** Returns the delay of the answer, ms. `user`: as the log may show it; undefined: it is not known who was tried. */
   refused(client: ConnectionFacts, mechanism: string, reason: string, user: string | undefined): number {
-    this.#log.log('info', 'a client is refused', { ...client.logFields, mechanism, user, reason })
+    this.#log.log('info', 'client authentication failed', { ...client.logFields, mechanism, user, reason })
     return this.#refuse(client, mechanism, reason)
   }
 
   /** The same for a client of a listener that is not Kafka's, whose name takes the place of the mechanism. */
   refusedBy(listener: OwnListener, clientHost: Caller['clientHost'], user: string | undefined): number {
-    this.#log.log('info', 'a client is refused', { listener, client: clientHost, user })
+    this.#log.log('info', 'client authentication failed', { listener, client: clientHost, user })
     return this.#refuse({ principal: ANONYMOUS, clientHost, listenerName: listener }, listener)
   }
 

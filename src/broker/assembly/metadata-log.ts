@@ -110,7 +110,7 @@ export async function adoptFound(
   const topics = [...found.values()]
   const outcomes = await metadata.adoptTopics(topics)
   for (const [index, { name, partitionCount }] of topics.entries())
-    logger.info('topic found in the directory', {
+    logger.info('importing a topic found in the data directory', {
       topic: name,
       partitions: partitionCount,
       outcome: 'refused' in outcomes ? outcomes.refused : outcomes[index],

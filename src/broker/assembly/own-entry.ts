@@ -47,7 +47,7 @@ export class OwnEntry implements Entry {
   }
 
   #known<Part>(part: Part | null): Part {
-    if (part === null) throw httpProblem('not-ready', 'users and rules are being loaded: try again')
+    if (part === null) throw httpProblem('not-ready', 'the broker is still loading users and ACLs: try again')
     return part
   }
 }

@@ -31,7 +31,7 @@ it('a broker tells its log and the audit log once of copies that were made to co
   await tellRecoveries(settings, '/data', audit)
   environment.advance(10_000)
   await settled(5)
-  expect(lines).toEqual([expect.stringContaining('have gone on without')])
+  expect(lines).toEqual([expect.stringContaining('were recovered with unsafe-recover')])
   expect(audited).toEqual([
     expect.objectContaining({
       ...{ event: 'change', api: 'unsafe-recover', user: 'root' },

@@ -17,11 +17,12 @@ export async function tellRecoveries(
   if (untold.length === 0) return
   for (const { atMs, user, partitions } of untold) {
     const names = partitions.map(({ topic, partition, endOffset, without }) => {
-      const others = without.length === 0 ? 'empty' : `without broker ${without.join(' and ')}`
+      const others =
+        without.length === 0 ? 'restarted empty' : `dropped the replica on broker ${without.join(' and ')}`
       return `${topic}-${partition} up to offset ${endOffset}, ${others}`
     })
     const at = new Date(atMs).toISOString()
-    logger.warn('copies here have gone on without those of other brokers', {
+    logger.warn('partitions were recovered with unsafe-recover; records may have been lost', {
       at,
       user,
       partitions: names.join('; '),
@@ -32,7 +33,7 @@ export async function tellRecoveries(
   environment.setTimer(TOLD_MS, () => {
     markTold(fileSystem, directory).catch((error: unknown) => {
       if (!(error instanceof StorageError)) throw error
-      logger.warn('it cannot be noted that this was told', { reason: error.message })
+      logger.warn('failed to mark the unsafe recovery as reported', { reason: error.message })
     })
   })
 }

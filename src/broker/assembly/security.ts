@@ -129,12 +129,14 @@ async function giveFirstUsers(
   if (text === null) return
   const users = readFirstUsers(text)
   if (users === null)
-    throw new OptionsError(['security.bootstrap.users is not what `millrace security init` writes'])
+    throw new OptionsError([
+      'security.bootstrap.users is malformed: use the value that `millrace security init` generates',
+    ])
   for (;;) {
     const mark = environment.randomBytes(MARK_BYTES).toString('hex')
     const refusal = await ensureFirstUsers(users, accounts, tables, mark)
     if (refusal === null) return
-    logger.warn('the first users cannot be written yet', { reason: refusal })
+    logger.warn('failed to store the users from security.bootstrap.users; will retry', { reason: refusal })
     await new Promise<void>((resolve) => environment.setTimer(RETRY_MS, resolve))
   }
 }

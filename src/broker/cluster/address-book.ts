@@ -68,7 +68,7 @@ export class AddressBook {
         await replaceFile(this.#fileSystem, this.#directory, NAME, content)
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
-        this.#logger.warn('the addresses of other brokers cannot be written down', { reason: error.message })
+        this.#logger.warn('failed to save the addresses of other brokers to disk', { reason: error.message })
       }
     }
     this.#writing = null

@@ -112,7 +112,10 @@ export class ClusterMember {
         releaseRefused: () => member?.doubt(),
         frame: (node, frame) => {
           if (!replication.take(node, frame))
-            throttle.log('error', 'a broker says what nobody understands', { node, kind: frame.kind })
+            throttle.log('error', 'received a message of an unknown type from another broker', {
+              node,
+              kind: frame.kind,
+            })
         },
       },
     })
@@ -177,7 +180,7 @@ export class ClusterMember {
       if (isLed) {
         follower.pause()
         metadata.lead(new MachinePartition(partition)).catch((error: unknown) => {
-          logger.error('the metadata cannot be loaded', { reason: String(error) })
+          logger.error('failed to load cluster metadata', { reason: String(error) })
         })
       } else {
         metadata.resign()
@@ -206,7 +209,7 @@ export class ClusterMember {
     const quorum = new MetadataQuorum(partition, this.peers, environment)
     this.#quorum = quorum
     this.#closing.push(() => quorum.close())
-    const founders = options.get('peer.founders') ?? []
+    const founders = options.get('peer.initial.brokers') ?? []
     serveStanding(this.peers, this.#setting.clusterId, founders)
     void tellStrangers(this.peers, founders, logger)
     const sessionMs = options.get('broker.session.timeout.ms')
@@ -330,7 +333,7 @@ export class ClusterMember {
       if (kind !== 'broker-registered' || metadata.image.brokers.size < 2) return
       unsubscribe()
       metadata.register(addresses).catch((error: unknown) => {
-        logger.error('the broker cannot tell the others where it is', { reason: String(error) })
+        logger.error("failed to register this broker's address with the cluster", { reason: String(error) })
       })
     })
     this.#closing.push(unsubscribe)
@@ -344,7 +347,7 @@ export class ClusterMember {
       const isHere = peerAddress !== null && peerAddress.host === host && peerAddress.port === port
       if (id === options.nodeId || !isHere || this.peers.isConnected(id)) continue
       logger.warn(
-        'another broker was at this address before, and is still registered with its replicas: move them here, and unregister it',
+        'a previous broker at this address is still registered; reassign its replicas to this broker, then unregister it',
         {
           node: id,
           commands: `millrace partition move --from ${id} --to ${options.nodeId}; millrace broker unregister ${id}`,

@@ -128,7 +128,7 @@ export class Cuts {
     this.#peers?.serve(STEP, isStep, ({ cut, step }) => this.#stepHere(cut, step))
     this.#peers?.serve(TAKE, isWish, (wish) => {
       if (this.#leader !== registry.nodeId)
-        throw new RequestRefusal('not-leader', 'another broker leads the metadata')
+        throw new RequestRefusal('not-leader', 'this broker is not the controller')
       return this.#takeHere(wish)
     })
   }

@@ -122,9 +122,11 @@ export class DiskDuties {
 
   #yield(yielding: Set<Partition>): void {
     if (yielding.size > 0 && this.#yielding.size === 0)
-      this.#logger.warn('others lead until the disk is well again', { partitions: yielding.size })
+      this.#logger.warn("handing partition leadership to other brokers until this broker's disk recovers", {
+        partitions: yielding.size,
+      })
     if (yielding.size === 0 && this.#yielding.size > 0)
-      this.#logger.info('this broker may lead partitions again', {})
+      this.#logger.info('disk recovered; this broker can lead partitions again', {})
     for (const { log } of this.#yielding) log.replica.isYielding = false
     for (const { log } of yielding) log.replica.isYielding = true
     this.#yielding = yielding

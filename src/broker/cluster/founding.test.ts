@@ -21,7 +21,12 @@ class Newcomers {
   ): { outcome: unknown; readonly lines: string[] } {
     const { environment, network } = this.rig
     const { logger, lines } = keptLog('info')
-    const settings = { 'log.dirs': '/data', 'peer.listener': '0.0.0.0:9093', 'peer.founders': list, ...more }
+    const settings = {
+      'log.dirs': '/data',
+      'peer.listener': '0.0.0.0:9093',
+      'peer.initial.brokers': list,
+      ...more,
+    }
     const setting = { options: BrokerOptions.from(settings), environment, logger, network: network.at(host) }
     const newcomer = { outcome: 'waits' as unknown, lines }
     agreeOnFounder(setting, uuidFromRandom(environment.randomBytes(16))).then(
@@ -60,7 +65,7 @@ it('without the first the others wait, and say for whom', async () => {
   brokers.start('b3')
   await brokers.round()
   expect(two.outcome).toBe('waits')
-  expect(two.lines.at(-1)).toMatch(/waiting for b1:9093 to found the cluster.*b1:9093/)
+  expect(two.lines.at(-1)).toMatch(/waiting for the broker at b1:9093 to bootstrap the cluster.*b1:9093/)
 })
 
 it('the first founds nothing while another one is silent, which may know of a cluster', async () => {
@@ -68,7 +73,9 @@ it('the first founds nothing while another one is silent, which may know of a cl
   const [one] = [brokers.start('b1'), brokers.start('b2')]
   await brokers.round()
   expect(one.outcome).toBe('waits')
-  expect(one.lines.at(-1)).toMatch(/waiting for all brokers that are to found the cluster.*b3:9093/)
+  expect(one.lines.at(-1)).toMatch(
+    /waiting for all initial brokers to start before bootstrapping the cluster.*b3:9093/,
+  )
   await brokers.member(3)
   await brokers.round()
   expect(one.outcome).toEqual(['b3:9093'])
@@ -91,9 +98,11 @@ it('a list without this broker, with it twice, or other than the others have, is
   const twice = brokers.start('b6', 'meadow:9093,b6:9093', { 'peer.advertised.listener': 'meadow:9093' })
   await brokers.rig.pass(50)
   expect(all.map(({ outcome }) => outcome)).toEqual(['waits', 'founds', 'waits'])
-  expect(stranger.outcome).toMatch(/^none of .* is this broker/)
-  expect(other.outcome).toMatch(/^the lists differ/)
-  expect(twice.outcome).toBe('meadow:9093 and b6:9093 are the same broker')
+  expect(stranger.outcome).toMatch(/^this broker's own address is missing from the list/)
+  expect(other.outcome).toMatch(/^all brokers must have the same --peers list/)
+  expect(twice.outcome).toBe(
+    'meadow:9093 and b6:9093 are addresses of the same broker: list each broker once',
+  )
 })
 
 it('members of two clusters in one list are told apart', async () => {
@@ -102,7 +111,9 @@ it('members of two clusters in one list are told apart', async () => {
   await brokers.member(3, 'forest')
   const one = brokers.start('b1')
   await brokers.round()
-  expect(one.outcome).toBe('b2:9093 and b3:9093 are in two clusters: meadow and forest')
+  expect(one.outcome).toBe(
+    'the brokers at b2:9093 and b3:9093 belong to different clusters: meadow and forest',
+  )
 })
 
 it('a member says which broker of the list is in another cluster', async () => {
@@ -114,6 +125,6 @@ it('a member says which broker of the list is in another cluster', async () => {
   void tellStrangers(peers, LIST.split(','), logger)
   await brokers.round()
   expect(lines).toEqual([
-    expect.stringMatching(/^ERROR a broker of peer.founders is in another cluster address=b3:9093/),
+    expect.stringMatching(/^ERROR a broker of peer.initial.brokers is in another cluster address=b3:9093/),
   ])
 })

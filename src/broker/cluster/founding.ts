@@ -20,7 +20,7 @@ const ADDRESS_LENGTH_MAX = 300
 /** Refusals that a further try does not change. */
 const FINAL: ReadonlySet<string> = new Set(['wrong-secret', 'no-common-version'])
 
-/** The brokers of `peer.founders` cannot become one cluster as they are set. */
+/** The brokers of `peer.initial.brokers` cannot become one cluster as they are set. */
 export class FoundingError extends Error {
   override readonly name = 'FoundingError'
 }
@@ -29,7 +29,7 @@ export class FoundingError extends Error {
 interface Standing {
   /** null: in none. */
   readonly clusterId: string | null
-  /** Its own `peer.founders`. */
+  /** Its own `peer.initial.brokers`. */
   readonly founders: readonly string[]
 }
 
@@ -53,7 +53,7 @@ interface FoundingSetting {
 }
 
 /**
- * Agrees with the other brokers of `peer.founders` on who founds their cluster. It is the first of the list, and only once all others
+ * Agrees with the other brokers of `peer.initial.brokers` on who founds their cluster. It is the first of the list, and only once all others
  * have said that they are in none: one that cannot be asked may know of a cluster. Resolves to null for whoever founds it, else to the
  * addresses of members to join. Rejects with a FoundingError, or with a PeerRefusedError where another broker refuses this one for good.
  */
@@ -62,7 +62,7 @@ export async function agreeOnFounder(
   directoryId: Uuid,
 ): Promise<readonly string[] | null> {
   const { options, environment, logger } = setting
-  const founders = options.get('peer.founders') ?? []
+  const founders = options.get('peer.initial.brokers') ?? []
   const lobby = await openLobby(setting, directoryId)
   serveStanding(lobby, null, founders)
   try {
@@ -106,7 +106,10 @@ export async function tellStrangers(
     const request = { ...hostAndPortOf(address), name: REQUEST, body: null, timeoutMs: ASK_MS_MAX }
     await peers.requestAsGuest(request).catch((error: unknown) => {
       if (error instanceof PeerRefusedError && error.refusal === 'wrong-cluster')
-        logger.error('a broker of peer.founders is in another cluster', { address, reason: error.message })
+        logger.error('a broker listed in peer.initial.brokers belongs to a different cluster', {
+          address,
+          reason: error.message,
+        })
     })
   }
 }
@@ -130,7 +133,9 @@ async function look(lobby: PeerNetwork, { address }: Place): Promise<Place> {
     const request = { ...hostAndPortOf(address), name: REQUEST, body: null, timeoutMs: ASK_MS_MAX }
     return {
       address,
-      found: standingOf(await lobby.requestAsGuest(request)) ?? { silent: 'it is no broker' },
+      found: standingOf(await lobby.requestAsGuest(request)) ?? {
+        silent: 'the server at this address is not a Millrace broker',
+      },
     }
   } catch (error) {
     if (error instanceof PeerRefusedError) {
@@ -161,7 +166,9 @@ function nextStep(places: readonly Place[]): Step {
     else if (found.clusterId !== null) members.push({ address, clusterId: found.clusterId })
     else if (found.founders.join(', ') !== list) {
       const theirs = found.founders.join(', ') || 'none'
-      throw new FoundingError(`the lists differ: here it is ${list}, and at ${address} ${theirs}`)
+      throw new FoundingError(
+        `all brokers must have the same --peers list, but this broker has ${list} and ${address} has ${theirs}`,
+      )
     }
   }
   const [member] = members
@@ -169,13 +176,21 @@ function nextStep(places: readonly Place[]): Step {
     const other = members.find(({ clusterId }) => clusterId !== member.clusterId)
     if (other === undefined) return { kind: 'join', addresses: members.map(({ address }) => address) }
     const clusters = `${member.clusterId} and ${other.clusterId}`
-    throw new FoundingError(`${member.address} and ${other.address} are in two clusters: ${clusters}`)
+    throw new FoundingError(
+      `the brokers at ${member.address} and ${other.address} belong to different clusters: ${clusters}`,
+    )
   }
-  if (selves.length > 1) throw new FoundingError(`${selves.join(' and ')} are the same broker`)
+  if (selves.length > 1)
+    throw new FoundingError(`${selves.join(' and ')} are addresses of the same broker: list each broker once`)
   if (selves.length === 0 && missing.length === 0)
-    throw new FoundingError(`none of ${list} is this broker: its own address belongs into the list`)
+    throw new FoundingError(`this broker's own address is missing from the list (${list}): add it`)
   const first = places[0]!.address
-  if (selves[0] !== first) return { kind: 'wait', line: `waiting for ${first} to found the cluster`, missing }
+  if (selves[0] !== first)
+    return { kind: 'wait', line: `waiting for the broker at ${first} to bootstrap the cluster`, missing }
   if (missing.length === 0) return { kind: 'found' }
-  return { kind: 'wait', line: 'waiting for all brokers that are to found the cluster', missing }
+  return {
+    kind: 'wait',
+    line: 'waiting for all initial brokers to start before bootstrapping the cluster',
+    missing,
+  }
 }

@@ -24,7 +24,7 @@ it('a broker that waits for a cluster says why, once, and again after a minute',
   expect(await countAfter(1)).toBe(0)
   expect(await countAfter(50)).toBe(1)
   expect(lines[0]).toMatch(
-    /no broker answers there, where one should have its --peer address=mill.example:9192/,
+    /no broker responded; check that the address is a running broker's --peer address address=mill.example:9192/,
   )
   expect(await countAfter(10)).toBe(2)
 })

@@ -75,7 +75,7 @@ const isAnswer = objectOf<Answer>({
 
 /**
  * Finds out who a broker is before its data directory is opened: what the directory says, or a number in the cluster that it is to
- * join (`peer.join`), or found with others (`peer.founders`). Waits until those answer. @throws PeerRequestError or PeerRefusedError
+ * join (`peer.join`), or found with others (`peer.initial.brokers`). Waits until those answer. @throws PeerRequestError or PeerRefusedError
  * where it is refused, FoundingError, and StorageError
  */
 export async function identify(setting: {
@@ -93,7 +93,7 @@ export async function identify(setting: {
   const isNodeSet = options.setText('node.id') !== null
   const nodeId = isNodeSet || found === null ? options.nodeId : found.nodeId
   const alone = { nodeId, clusterId: null, directoryId: undefined, hasJoined: false, members: [] }
-  const isFounded = options.get('peer.founders') !== null
+  const isFounded = options.get('peer.initial.brokers') !== null
   if (isMember || (options.get('peer.join') === null && !isFounded)) return alone
   const directoryId = known ?? uuidFromRandom(environment.randomBytes(16))
   const addresses = isFounded ? await agreeOnFounder(setting, directoryId) : options.get('peer.join')
@@ -121,7 +121,11 @@ async function join(
           body: { directoryId, nodeId, features: OWN_RANGES },
         })
         if (isAnswer(answer)) return answer
-        throw new PeerRequestError('refused', `what answers at ${address} lets nobody join`, 'refused')
+        throw new PeerRequestError(
+          'refused',
+          `the server at ${address} sent an invalid response to the join request`,
+          'refused',
+        )
       } catch (error) {
         if (isFinal(error)) throw error
         const reason = error instanceof Error ? error.message : String(error)
@@ -129,8 +133,10 @@ async function join(
         if (isNew || round % ROUNDS_PER_LINE === 0) {
           told.set(address, reason)
           const isAnswered = error instanceof PeerRequestError && error.failure === 'refused'
-          const advice = isAnswered ? '' : ': no broker answers there, where one should have its --peer'
-          logger.warn(`the cluster cannot be joined yet${advice}`, { address, reason })
+          const advice = isAnswered
+            ? ''
+            : ": no broker responded; check that the address is a running broker's --peer address"
+          logger.warn(`failed to join the cluster, retrying${advice}`, { address, reason })
         }
       }
       await new Promise<void>((resolve) => environment.setTimer(RETRY_MS, resolve))
@@ -162,7 +168,8 @@ export function serveJoining(
       isJoining: true,
       features,
     })
-    if ('refused' in outcome) throw new RequestRefusal('unavailable', 'the metadata take nothing now')
+    if ('refused' in outcome)
+      throw new RequestRefusal('unavailable', 'cluster metadata is temporarily read-only')
     // One that is gone gives up its number when it has been missed for long enough: until then it is asked again.
     const isFreeSoon =
       outcome.errorCode === ERROR_CODES.DUPLICATE_BROKER_REGISTRATION &&
@@ -170,7 +177,10 @@ export function serveJoining(
       nodeId !== metadata.image.nodeId &&
       !peers.isConnected(nodeId)
     if (outcome.errorCode !== 0)
-      throw new RequestRefusal(isFreeSoon ? 'unavailable' : 'refused', outcome.message ?? 'it is refused')
+      throw new RequestRefusal(
+        isFreeSoon ? 'unavailable' : 'refused',
+        outcome.message ?? 'the controller rejected the join request',
+      )
     const { clusterId, brokers, nodeId: self } = metadata.image
     const members = [...brokers.values()].flatMap(({ id, peerAddress }) => {
       const address = id === self ? own : peerAddress

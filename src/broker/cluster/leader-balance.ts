@@ -71,7 +71,8 @@ export class LeaderBalance {
     const taken = transfers.filter(({ successor }) => well.has(nodeOfReplica(successor)))
     const outcomes = await this.#transfers.pass(taken, BALANCE_MS_MAX)
     const passed = outcomes.filter((outcome) => outcome === 'passed').length
-    if (passed > 0) this.#logger.info('partitions go back to their preferred leaders', { partitions: passed })
+    if (passed > 0)
+      this.#logger.info('moved partition leadership back to the preferred leaders', { partitions: passed })
   }
 
   /** The way of a partition to its preferred replica; null: it is led there, or not here, or that broker is not heard. */

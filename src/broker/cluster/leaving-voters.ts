@@ -47,7 +47,7 @@ export class LeavingVoters {
     this.#logger = options.logger
     this.#peers.serve(REQUEST, anything, async () => {
       if (this.#consensus.isLeading) return this.#isNeeded()
-      throw new RequestRefusal('not-leader', 'another broker leads the metadata')
+      throw new RequestRefusal('not-leader', 'this broker is not the controller')
     })
   }
 
@@ -69,7 +69,7 @@ export class LeavingVoters {
       if (isNeeded !== null) ledMs = nowMs
       if (isNeeded === false || nowMs - ledMs >= LEADERLESS_MS_MAX) return
       if (nowMs - beganMs >= RELEASE_MS_MAX) {
-        this.#logger.warn('no other broker has taken over the vote on the metadata in time')
+        this.#logger.warn('timed out waiting for another broker to replace this one in the metadata quorum')
         return
       }
       await new Promise<void>((resolve) => this.#environment.setTimer(ASK_MS, resolve))

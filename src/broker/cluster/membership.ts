@@ -42,8 +42,8 @@ const isAsked = objectOf<Asked>({
 })
 
 const REASONS = {
-  removed: 'the cluster has removed this broker',
-  replaced: 'another data directory has the number of this broker by now',
+  removed: 'this broker was removed from the cluster',
+  replaced: "another broker, with a different data directory, now has this broker's node id",
 } as const
 
 interface MembershipOptions extends Asked {

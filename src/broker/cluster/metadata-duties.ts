@@ -99,8 +99,11 @@ export class MetadataDuties {
     const kind = isFenced ? 'unfence-broker' : 'fence-broker'
     const outcome = await this.#metadata.submit({ kind, brokerId: id, brokerEpoch: epoch })
     if ('refused' in outcome || outcome.errorCode !== 0) return
-    if (isFenced) this.#logger.info('a broker is heard again', { node: id })
-    else this.#logger.warn('a broker is not heard: clients are not sent to it any more', { node: id })
+    if (isFenced) this.#logger.info('broker is reachable again and was unfenced', { node: id })
+    else
+      this.#logger.warn('broker is unreachable and was fenced; clients are no longer directed to it', {
+        node: id,
+      })
   }
 
   /** A broker that was to leave is forgotten as soon as it has stopped and has nothing left: until then it is refused. */
@@ -109,7 +112,7 @@ export class MetadataDuties {
     if (image.brokers.get(id)?.isFenced !== true || hasReplicas(id, image)) return
     const outcome = await this.#metadata.submit({ kind: 'unregister-broker', brokerId: id })
     if ('refused' in outcome || outcome.errorCode !== 0) return
-    this.#logger.info('a broker has left the cluster', { node: id })
+    this.#logger.info('broker left the cluster', { node: id })
   }
 
   /** Once for each set of brokers that are heard; while some are to be empty and are not, each time. */
@@ -127,9 +130,12 @@ export class MetadataDuties {
     const outcome = await this.#metadata.submit({ kind: 'raise-replication' })
     if ('refused' in outcome) return
     if (outcome.changedCount > 0)
-      this.#logger.info('partitions are to have more replicas, or other ones', {
-        partitions: outcome.changedCount,
-      })
+      this.#logger.info(
+        'started adding or reassigning partition replicas after a change in cluster membership',
+        {
+          partitions: outcome.changedCount,
+        },
+      )
     if (!outcome.hasMore) this.#raisedFor = key
   }
 }

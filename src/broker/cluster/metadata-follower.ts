@@ -89,7 +89,8 @@ export class MetadataFollower {
   }
 
   #failed(reason: string): void {
-    if (reason !== this.#fault) this.#logger.error('the metadata log cannot be followed', { reason })
+    if (reason !== this.#fault)
+      this.#logger.error('failed to replicate the metadata log from the controller', { reason })
     this.#fault = reason
   }
 

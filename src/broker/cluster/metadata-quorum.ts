@@ -34,7 +34,7 @@ export class MetadataQuorum {
     this.#environment = environment
     peers?.serve(REQUEST, isNothing, async () => {
       const state = this.#stateHere()
-      if (state === null) throw new RequestRefusal('not-leader', 'another broker leads the metadata')
+      if (state === null) throw new RequestRefusal('not-leader', 'this broker is not the controller')
       return state
     })
     if (peers !== null) this.#watch(peers)

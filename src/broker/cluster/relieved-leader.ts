@@ -65,6 +65,10 @@ export class RelievedLeader {
     }
     for (let from = 0; from < led.length && !this.#isClosed; from += PARTITIONS_AT_ONCE)
       await handOver(led.slice(from, from + PARTITIONS_AT_ONCE), this.#environment, HAND_OVER_MS, isFit)
-    if (led.length > 0) this.#logger.info('others lead instead of this broker', { partitions: led.length })
+    if (led.length > 0)
+      this.#logger.info(
+        'handed partition leadership to other brokers because this broker is draining or in maintenance',
+        { partitions: led.length },
+      )
   }
 }

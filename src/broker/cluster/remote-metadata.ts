@@ -45,8 +45,9 @@ export class RemoteMetadata implements MetadataLeader {
   serve(metadata: MetadataNode): void {
     this.#peers.serve(REQUEST, isMetadataCommand, async (command) => {
       const decided = await metadata.decideHere(command)
-      if (decided === null) throw new RequestRefusal('not-leader', 'another broker leads the metadata')
-      if ('refused' in decided) throw new RequestRefusal(decided.refused, 'the metadata take nothing now')
+      if (decided === null) throw new RequestRefusal('not-leader', 'this broker is not the controller')
+      if ('refused' in decided)
+        throw new RequestRefusal(decided.refused, 'cluster metadata is temporarily read-only')
       return { ...decided, outcome: sentOutcome(decided.outcome) }
     })
     this.#peers.serve(SHOWN_REQUEST, whole(0), (endOffset) => metadata.shows(endOffset, SHOWN_MS_MAX))
@@ -82,7 +83,11 @@ export class RemoteMetadata implements MetadataLeader {
   async #ask(node: number, command: MetadataCommand): Promise<DecidedElsewhere> {
     const answer = await this.#peers.request(node, REQUEST, command, REQUEST_MS_MAX)
     if (!isAnswer(answer) || answer.outcome.kind !== command.kind)
-      throw new PeerRequestError('refused', 'the answer is none to a command', 'invalid-answer')
+      throw new PeerRequestError(
+        'refused',
+        'the controller sent an invalid response to a metadata change',
+        'invalid-answer',
+      )
     return { outcome: takenOutcome(answer.outcome as MetadataOutcome), endOffset: answer.endOffset }
   }
 }

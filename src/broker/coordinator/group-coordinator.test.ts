@@ -47,7 +47,7 @@ test('a partition that could not be loaded for a lack of descriptors is, when th
   const { coordinator, environment } = coordinated(1)
   const log = new MemoryMachineLog()
   const replay = log.replay.bind(log)
-  log.replay = () => Promise.reject(new LogLackError('too many files are open'))
+  log.replay = () => Promise.reject(new LogLackError('too many open files'))
   await coordinator.host.lead(0, log)
   expect(await coordinator.submit<'commit'>(commitOf())).toEqual({ refused: 'unavailable' })
   environment.advance(1_000)

@@ -161,8 +161,7 @@ export class GroupCoordinator {
       if (turn.isOver) await turn.next()
     }
     await Promise.all(asked)
-    for (const result of results.values())
-      assert(result !== null, 'every group that was asked about is answered')
+    for (const result of results.values()) assert(result !== null, 'every requested group must have a result')
     return results as ReadonlyMap<string, Result | Refused>
   }
 }

@@ -112,7 +112,7 @@ describe('replicas', () => {
 
   it('are mostly on brokers that are heard', () => {
     const message = (count: number) =>
-      `A replication factor of 3 cannot be reached, there are ${count} broker(s)`
+      `Replication factor 3 is larger than the number of available brokers (${count})`
     const errorCode = ERROR_CODES.INVALID_REPLICATION_FACTOR
     expect(spreadReplicas(1, 3, inRacks([1, 0, 0]), 0)).toEqual({ errorCode, message: message(1) })
     expect(spreadReplicas(1, 3, inRacks([1, 1]), 0)).toEqual({ errorCode, message: message(2) })

@@ -27,7 +27,7 @@ export function spreadReplicas(
   if (missing > lost.length || missing * 2 >= replicationFactor)
     return {
       errorCode: ERROR_CODES.INVALID_REPLICATION_FACTOR,
-      message: `A replication factor of ${replicationFactor} cannot be reached, there are ${brokerCount} broker(s)`,
+      message: `Replication factor ${replicationFactor} is larger than the number of available brokers (${brokerCount})`,
     }
   const placed = Array.from({ length: count }, () => placement.place([], replicationFactor - missing))
   const assignment = withEvenLeaders(placed)
@@ -47,7 +47,7 @@ export function unheardFault(
   if (!assignment.some(isUnheard)) return null
   return {
     errorCode: ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
-    message: 'An assignment names only brokers that are not heard',
+    message: 'All brokers in the replica assignment are offline',
   }
 }
 
@@ -61,15 +61,18 @@ export function replicasFault(
     errorCode: ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
     message,
   })
-  if (replicas.length === 0) return wrong('An assignment has no replicas')
+  if (replicas.length === 0) return wrong('The replica assignment is empty')
   const seen = new Set<number>()
   for (const broker of replicas) {
-    if (seen.has(broker)) return wrong(`An assignment names broker ${broker} more than once`)
+    if (seen.has(broker)) return wrong(`The replica assignment lists broker ${broker} more than once`)
     seen.add(broker)
-    if (!brokers.has(broker)) return wrong(`An assignment names broker ${broker}, which is not registered`)
+    if (!brokers.has(broker))
+      return wrong(`The replica assignment lists broker ${broker}, which is not registered`)
   }
   if (replicationFactor !== null && replicas.length !== replicationFactor)
-    return wrong(`An assignment has ${replicas.length} replica(s), the others have ${replicationFactor}`)
+    return wrong(
+      `One partition is assigned ${replicas.length} replica(s), but the others have ${replicationFactor}`,
+    )
   return null
 }
 
@@ -86,7 +89,7 @@ export function orderedAssignment(
   const replicationFactor = chosen[0]?.replicas.length ?? 0
   for (const { index, replicas } of [...chosen].sort((a, b) => a.index - b.index)) {
     if (index === assignment.length - 1) return wrong(`Partition ${index} is assigned more than once`)
-    if (index !== assignment.length) return wrong('The assigned partitions must count from 0 without a gap')
+    if (index !== assignment.length) return wrong('Assigned partitions must be numbered consecutively from 0')
     const fault = replicasFault(replicas, replicationFactor, brokers)
     if (fault !== null) return fault
     assignment.push(replicas)

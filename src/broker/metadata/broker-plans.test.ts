@@ -28,7 +28,7 @@ describe('a broker', () => {
     const wiped = { directoryId: directoryOf('wiped'), peerAddress: { host: 'two', port: 9 } }
     expect(cluster.register(2, wiped)).toMatchObject({
       errorCode: ERROR_CODES.DUPLICATE_BROKER_REGISTRATION,
-      message: 'Another broker is registered as 2, and runs or has just stopped',
+      message: 'Broker id 2 is in use by another broker that is running or stopped only recently',
       brokerId: -1,
     })
     cluster.fence(2)
@@ -52,7 +52,7 @@ describe('a broker', () => {
     const cluster = MetadataCluster.of(Array.from({ length: BROKERS_MAX }, () => null))
     expect(cluster.register(null, { directoryId: directoryOf('one more') })).toMatchObject({
       errorCode: ERROR_CODES.POLICY_VIOLATION,
-      message: 'The cluster has 1000 brokers already',
+      message: 'The cluster already has the maximum of 1000 brokers',
     })
     expect(cluster.register(7).errorCode).toBe(ERROR_CODES.NONE)
   })
@@ -88,13 +88,14 @@ describe('a broker', () => {
     expect(unregister(3).errorCode).toBe(ERROR_CODES.BROKER_ID_NOT_REGISTERED)
     expect(unregister(2)).toMatchObject({
       errorCode: ERROR_CODES.INVALID_REQUEST,
-      message: 'Broker 2 runs, or has stopped just now: it is to be missed for a while first',
+      message:
+        'Broker 2 is running or stopped only recently: stop it and wait until the cluster marks it offline',
     })
     cluster.report('a', 2)
     cluster.fence(2)
     const needed = {
       errorCode: ERROR_CODES.INVALID_REQUEST,
-      message: 'Broker 2 has replicas of 1 partition(s): they are to be moved first',
+      message: 'Broker 2 still has replicas of 1 partition(s): reassign them first',
     }
     expect(unregister(2)).toMatchObject(needed)
     cluster.move('a', [1])

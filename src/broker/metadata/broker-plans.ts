@@ -30,13 +30,13 @@ export function planRegistration(
   if (owner !== undefined && owner.id !== id)
     return refused(ERROR_CODES.INVALID_REGISTRATION, `The data directory belongs to broker ${owner.id}`)
   if (!Number.isInteger(id) || id < 0 || id > BROKER_ID_MAX)
-    return refused(ERROR_CODES.INVALID_REGISTRATION, `No broker can have the number ${id}`)
+    return refused(ERROR_CODES.INVALID_REGISTRATION, `Broker id ${id} is out of range`)
   const known = state.brokers.get(id)
   const isAnother = known !== undefined && known !== owner && known.directoryId !== null
   if (isAnother && !known.isFenced)
     return refused(
       ERROR_CODES.DUPLICATE_BROKER_REGISTRATION,
-      `Another broker is registered as ${id}, and runs or has just stopped`,
+      `Broker id ${id} is in use by another broker that is running or stopped only recently`,
     )
   const features = command.features ?? []
   const fault = releaseFault(state.levels, features)
@@ -49,7 +49,10 @@ export function planRegistration(
     epoch,
   })
   if (known === undefined && state.brokers.size >= BROKERS_MAX)
-    return refused(ERROR_CODES.POLICY_VIOLATION, `The cluster has ${BROKERS_MAX} brokers already`)
+    return refused(
+      ERROR_CODES.POLICY_VIOLATION,
+      `The cluster already has the maximum of ${BROKERS_MAX} brokers`,
+    )
   if (known !== undefined && known === owner && (command.isJoining || isRepeated(command, known)))
     return { outcome: registered(known.epoch), events: [] }
   const epoch = state.given.brokerEpoch + 1
@@ -120,7 +123,7 @@ export function epochRefusal(brokerId: number, brokerEpoch: number, state: Metad
   if (broker.epoch === brokerEpoch) return null
   return {
     errorCode: ERROR_CODES.STALE_BROKER_EPOCH,
-    message: `Broker ${brokerId} has the epoch ${broker.epoch}, not ${brokerEpoch}`,
+    message: `Stale broker epoch ${brokerEpoch}: broker ${brokerId} is at epoch ${broker.epoch}`,
   }
 }
 
@@ -130,13 +133,15 @@ export function planUnregistration(brokerId: number, state: MetadataState): Meta
   if (broker === undefined) return unregistered(brokerId)
   const refused = (message: string): Refused => ({ errorCode: ERROR_CODES.INVALID_REQUEST, message })
   if (!broker.isFenced)
-    return refused(`Broker ${brokerId} runs, or has stopped just now: it is to be missed for a while first`)
+    return refused(
+      `Broker ${brokerId} is running or stopped only recently: stop it and wait until the cluster marks it offline`,
+    )
   const count = keptCountOn(brokerId, state)
   if (count > 0)
-    return refused(`Broker ${brokerId} has replicas of ${count} partition(s): they are to be moved first`)
+    return refused(`Broker ${brokerId} still has replicas of ${count} partition(s): reassign them first`)
   return { kind: 'broker-unregistered', brokerId }
 }
 
 function unregistered(brokerId: number): Refused {
-  return { errorCode: ERROR_CODES.BROKER_ID_NOT_REGISTERED, message: `There is no broker ${brokerId}` }
+  return { errorCode: ERROR_CODES.BROKER_ID_NOT_REGISTERED, message: `Broker ${brokerId} is not registered` }
 }

@@ -61,7 +61,7 @@ export function topicConfigsFault(
   }
   const policy = explainTopicOption('cleanup.policy', overrides, options, dynamic).value ?? ''
   if (delayedTargetOf(overrides) !== null && splitList(policy).includes('compact'))
-    return 'delayed.target does not go with cleanup.policy=compact: records that wait would be taken away'
+    return 'delayed.target cannot be combined with cleanup.policy=compact: compaction would delete records before they are delivered'
   const effective = (name: 'min.compaction.lag.ms' | 'max.compaction.lag.ms'): number =>
     Number(explainTopicOption(name, overrides, options, dynamic).value)
   const least = effective('min.compaction.lag.ms')
@@ -80,22 +80,22 @@ function nameRefusal(resource: Optioned, target: string, name: string): ItemOutc
   if (OF_ONE_LISTENER.test(name))
     return refused(
       ERROR_CODES.INVALID_REQUEST,
-      `${name} is given to one listener: listener.name.NAME.${name}`,
+      `${name} must be set per listener, as listener.name.NAME.${name}`,
     )
   if (ofListener !== null && !OF_ONE_LISTENER.test(ofListener.option))
-    return refused(ERROR_CODES.INVALID_REQUEST, `${name} can only be set when the broker starts`)
+    return refused(ERROR_CODES.INVALID_REQUEST, `${name} can only be set at broker startup`)
   if (definition.dynamic !== true)
-    return refused(ERROR_CODES.INVALID_REQUEST, `${name} can only be set when the broker starts`)
+    return refused(ERROR_CODES.INVALID_REQUEST, `${name} can only be set at broker startup`)
   if (definition.type === 'password')
-    return refused(
-      ERROR_CODES.INVALID_REQUEST,
-      `${name} is a secret, it can only be set when the broker starts`,
-    )
+    return refused(ERROR_CODES.INVALID_REQUEST, `${name} is a secret and can only be set at broker startup`)
   if (definition.accepted === JVM) return refused(ERROR_CODES.INVALID_REQUEST, `${name}: ${JVM}`)
   if (target === '' && (ofListener !== null || OF_ONE_BROKER.test(name)))
-    return refused(ERROR_CODES.INVALID_REQUEST, `${name} can only be given to one broker, by its number`)
+    return refused(ERROR_CODES.INVALID_REQUEST, `${name} is a per-broker config: specify a broker id`)
   if (target !== '' && OF_ALL_BROKERS.test(name))
-    return refused(ERROR_CODES.INVALID_REQUEST, `${name} can only be given to all brokers at once`)
+    return refused(
+      ERROR_CODES.INVALID_REQUEST,
+      `${name} is a cluster-wide config and cannot be set for a single broker`,
+    )
   return null
 }
 
@@ -157,14 +157,13 @@ export function plannedChanges(
   const named = new Set<string>()
   for (const { name, operation, value } of alteration.changes) {
     if (named.has(name))
-      return refused(ERROR_CODES.INVALID_REQUEST, `The configuration ${name} is named more than once`)
+      return refused(ERROR_CODES.INVALID_REQUEST, `Config ${name} appears more than once in the request`)
     named.add(name)
     if (operation === 'delete') {
       planned.set(name, null)
       continue
     }
-    if (value === null)
-      return refused(ERROR_CODES.INVALID_REQUEST, `The configuration ${name} has no value to be set to`)
+    if (value === null) return refused(ERROR_CODES.INVALID_REQUEST, `Config ${name} must have a value`)
     if (resource === 'access') {
       planned.set(name, value)
       continue
@@ -173,7 +172,10 @@ export function plannedChanges(
     if (refusal !== null) return refusal
     const definition = optionOf(resource, name)!
     if (operation !== 'set' && definition.type !== 'list')
-      return refused(ERROR_CODES.INVALID_CONFIG, `The configuration ${name} is not a list`)
+      return refused(
+        ERROR_CODES.INVALID_CONFIG,
+        `Cannot append to or subtract from config ${name}: it is not a list`,
+      )
     const text =
       operation === 'set' ? value.trim() : edited(operation, present.get(name) ?? definition.default, value)
     const parsed = parseOption(name, definition, text)
@@ -226,9 +228,11 @@ function sizeFault(configs: ReadonlyMap<string, string>, resource: ConfigResourc
   const isAccess = resource === 'access'
   const countMax = isAccess ? ACCESS_TEXTS_MAX : CONFIGS_MAX
   const lengthMax = isAccess ? ACCESS_LENGTH_MAX : CONFIGS_LENGTH_MAX
-  const what = isAccess ? 'texts' : 'configurations'
-  if (configs.size > countMax) return `More than ${countMax} ${what}`
-  return lengthOf(configs) > lengthMax ? `More than ${lengthMax} characters of ${what}` : null
+  const what = isAccess ? 'access control entries' : 'configs'
+  if (configs.size > countMax) return `A resource can have at most ${countMax} ${what}`
+  return lengthOf(configs) > lengthMax
+    ? `The ${what} of a resource can total at most ${lengthMax} characters`
+    : null
 }
 
 /** The broker bounds what groups may have: group.share.min.session.timeout.ms that of share.session.timeout.ms. */
@@ -240,7 +244,7 @@ function groupConfigsFault(configs: ReadonlyMap<string, string>, options: Broker
       const boundName = `group.${kind}.${side}.${rest}`
       const bound = isBrokerOption(boundName) ? Number(options.get(boundName)) : Number.NaN
       if (side === 'min' ? Number(text) < bound : Number(text) > bound)
-        return `${name} is ${text}, ${boundName} is ${bound}`
+        return `${name} is ${text}, which is outside the limit set by ${boundName} (${bound})`
     }
   }
   return null

@@ -42,7 +42,9 @@ describe('a level', () => {
     cluster.fence(3)
     expect(finalise(cluster, 1)).toMatchObject({
       errorCode: ERROR_CODES.INVALID_UPDATE_VERSION,
-      message: expect.stringMatching(/broker 3 runs a release that has it up to 0/),
+      message: expect.stringMatching(
+        /broker 3 last ran a release that supports this feature only up to level 0/,
+      ),
     })
     cluster.register(3)
     expect(finalise(cluster, 1, 'millrace.version', true).errorCode).toBe(0)
@@ -62,11 +64,13 @@ describe('a level', () => {
     expect(finalise(cluster, 1).errorCode).toBe(0)
     expect(cluster.register(3, older)).toMatchObject({
       errorCode: ERROR_CODES.UNSUPPORTED_VERSION,
-      message: expect.stringMatching(/level 1 of millrace.version, and this release has 0 to 0: start/),
+      message: expect.stringMatching(
+        /millrace.version at level 1, but this release supports only levels 0 to 0: run/,
+      ),
     })
     expect(finalise(cluster, 0)).toMatchObject({
       errorCode: ERROR_CODES.INVALID_UPDATE_VERSION,
-      message: expect.stringMatching(/it is at 1 for good/),
+      message: expect.stringMatching(/finalized at level 1 and cannot be downgraded/),
     })
   })
 
@@ -99,7 +103,7 @@ describe('a level', () => {
     const read = () => metadataEventCodec.decode(null, value)
     expect(read).toThrow(ReleaseTooOldError)
     expect(read).toThrow(
-      /finalised level 9 of millrace.version, and this release has 0 to 1: start the release/,
+      /finalized millrace.version at level 9, but this release supports only levels 0 to 1: run the release/,
     )
   })
 })

@@ -29,7 +29,7 @@ export const FEATURES: readonly Feature[] = [
     min: 0,
     max: RELEASE_LEVEL_MAX,
     before: 0,
-    brings: { 1: 'the metadata say which levels are in force' },
+    brings: { 1: 'feature levels are stored in the cluster metadata' },
   },
   {
     name: 'transaction.version',
@@ -37,8 +37,8 @@ export const FEATURES: readonly Feature[] = [
     max: 2,
     before: 2,
     brings: {
-      1: 'offsets and transactions have records that may grow (KIP-915)',
-      2: 'each transaction has an epoch, and partitions are added by writing to them (KIP-890, G8)',
+      1: 'offset and transaction records support tagged fields (KIP-915)',
+      2: 'each transaction gets a new producer epoch, and partitions are added to it on first write (KIP-890)',
     },
   },
 ]
@@ -97,7 +97,7 @@ export function releaseFault(levels: FinalisedLevels, ranges: readonly FeatureRa
   for (const [name, level] of levels) {
     const [, min, max] = rangeIn(ranges, name)
     if (!(min <= level && level <= max))
-      return `the cluster has finalised level ${level} of ${name}, and this release has ${min} to ${max}: start the release that ran here before, or a newer one, on the same data`
+      return `the cluster has finalized ${name} at level ${level}, but this release supports only levels ${min} to ${max}: run the release that last used this data directory, or a newer one`
   }
   return null
 }

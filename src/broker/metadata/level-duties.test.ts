@@ -91,7 +91,9 @@ describe('levels that every broker has', () => {
     await registerSecond()
     await pass(DELAY_MS - 10_000)
     expect(isFinalised()).toBe(false)
-    expect(lines.join()).toMatch(/until they are finalised one may go back.*millrace.version=1/)
+    expect(lines.join()).toMatch(
+      /roll back to the previous release until they are finalized.*millrace.version=1/,
+    )
     // One that starts again has not run well.
     await registerSecond('another run')
     await pass(DELAY_MS - 10_000)

@@ -79,7 +79,7 @@ export class LevelDuties {
     const isDue = isWell && isAutomatic() && environment.monotonicMs() - this.#sinceMs >= delayMs()
     if (told !== this.#told && !isDue)
       logger.info(
-        'every broker has new levels: until they are finalised one may go back to the release before',
+        'all brokers support new feature levels; you can still roll back to the previous release until they are finalized',
         {
           levels: told,
         },
@@ -88,6 +88,9 @@ export class LevelDuties {
     if (!isDue || !metadata.isDeciding) return
     const outcome = await metadata.submit({ kind: 'finalise-features', levels, validateOnly: false })
     if (!('refused' in outcome) && outcome.errorCode === ERROR_CODES.NONE)
-      logger.info('levels are finalised: no broker goes back to a release without them', { levels: told })
+      logger.info(
+        'finalized new feature levels; rolling back to a release without them is no longer possible',
+        { levels: told },
+      )
   }
 }

@@ -29,14 +29,15 @@ function isSame(one: ReadonlyMap<string, number>, other: ReadonlyMap<string, num
 
 function levelFault(name: string, level: number, { levels, brokers }: MetadataState): string | null {
   const feature = FEATURES.find((known) => known.name === name)
-  if (feature === undefined) return 'there is no such feature'
-  if (level < 0 || level > feature.max) return `its levels are 0 to ${feature.max}`
+  if (feature === undefined) return 'unknown feature'
+  if (level < 0 || level > feature.max) return `the supported levels are 0 to ${feature.max}`
   const present = levelOf(levels, name)
   if (level < present)
-    return `it is at ${present} for good, since brokers may have written what only that level can read`
+    return `the feature is finalized at level ${present} and cannot be downgraded, because brokers may have written data that needs that level`
   for (const { id, features } of brokers.values()) {
     const [, , max] = rangeIn(features, name)
-    if (level > max) return `broker ${id} runs a release that has it up to ${max}, or has run one last`
+    if (level > max)
+      return `broker ${id} last ran a release that supports this feature only up to level ${max}`
   }
   return null
 }

@@ -113,7 +113,7 @@ describe('a broker that leads the metadata', () => {
     await register(2)
     await node.submit({ kind: 'fence-broker', brokerId: 1, brokerEpoch: node.brokerEpoch })
     await register(1)
-    await expect(node.register()).rejects.toThrow('Another broker is registered as 1')
+    await expect(node.register()).rejects.toThrow('Broker id 1 is in use by another broker')
     expect((await create(node, topic('a')))[0]!.errorCode).toBe(ERROR_CODES.NONE)
   })
 

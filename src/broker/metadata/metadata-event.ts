@@ -143,7 +143,7 @@ const packr = new Packr({ useRecords: false })
 export const metadataEventCodec: EventCodec<MetadataEvent> = {
   encode: (event) => ({ key: null, value: packr.pack([VERSION, event.kind, ...fieldsOf(event)]) }),
   decode(_key, value) {
-    if (value === null) throw new MetadataRecordError('the record has no value')
+    if (value === null) throw new MetadataRecordError('the metadata record has no value')
     const fields = unpacked(value)
     if (fields[0] !== VERSION) throw unknown(`of version ${String(fields[0])}`)
     return eventOf(String(fields[1]), new Fields(fields.slice(2)))
@@ -272,13 +272,13 @@ function eventOf(kind: string, fields: Fields): MetadataEvent {
     case 'numbers-known':
       return { kind, brokerId: fields.whole(), brokerEpoch: fields.whole(), generation: fields.whole() }
     default:
-      throw unknown(`of the kind ${kind}`)
+      throw unknown(`of type ${kind}`)
   }
 }
 
 function unknown(what: string): ReleaseTooOldError {
   return new ReleaseTooOldError(
-    `the metadata have a record ${what}, which this release does not know: start the release that ran here before, or a newer one, on the same data`,
+    `the metadata log contains a record ${what}, which this release does not support: run the release that last used this data directory, or a newer one`,
   )
 }
 
@@ -407,12 +407,12 @@ function unpacked(value: Buffer): unknown[] {
     return asArray(packr.unpack(value))
   } catch (error) {
     if (error instanceof MetadataRecordError) throw error
-    throw new MetadataRecordError(`the record is not MessagePack: ${String(error)}`)
+    throw new MetadataRecordError(`the metadata record is not valid MessagePack: ${String(error)}`)
   }
 }
 
 function asResource(field: string): ConfigResource {
   const resource = CONFIG_RESOURCES.find((name) => name === field)
   if (resource !== undefined) return resource
-  throw new MetadataRecordError(`configs of the unknown resource ${field} are changed`)
+  throw new MetadataRecordError(`the metadata record changes configs of unknown resource type ${field}`)
 }

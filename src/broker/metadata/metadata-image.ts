@@ -177,7 +177,7 @@ export class MetadataState implements MetadataImage {
         return null
       }
       case 'producer-ids-allocated':
-        assert(event.end >= this.nextProducerId, 'producer ids only grow')
+        assert(event.end >= this.nextProducerId, 'producer ids must not decrease')
         this.nextProducerId = event.end
         return { kind: 'producer-ids-allocated' }
       case 'replicas-changed':
@@ -278,7 +278,10 @@ export class MetadataState implements MetadataImage {
   }
 
   #create(facts: TopicFacts, partitions: readonly PartitionImage[]): TopicImage {
-    assert(!this.topics.has(facts.name) && !this.topicsById.has(facts.id), `topic ${facts.name} is new`)
+    assert(
+      !this.topics.has(facts.name) && !this.topicsById.has(facts.id),
+      `new topic ${facts.name} must not exist yet`,
+    )
     const topic = topicOf(facts, partitions)
     this.#put(topic)
     this.#remember(topic.name)
@@ -304,7 +307,10 @@ export class MetadataState implements MetadataImage {
   #grow(id: Uuid, from: number, replicaIds: ReplicaAssignment): TopicImage | null {
     const topic = this.topicsById.get(id)
     if (topic === undefined) return null
-    assert(topic.partitions.length === from, `topic ${topic.name} grows at its end`)
+    assert(
+      topic.partitions.length === from,
+      `new partitions of topic ${topic.name} must follow its last partition`,
+    )
     const grown = { ...topic, partitions: [...topic.partitions, ...this.#created(replicaIds, from)] }
     this.#put(grown)
     this.partitionCount += replicaIds.length
@@ -325,7 +331,7 @@ export class MetadataState implements MetadataImage {
       const partitions = [...known.partitions]
       for (const change of changesOfTopic) {
         const partition = partitions[change.index]
-        assert(partition !== undefined, `topic ${known.name} has partition ${change.index}`)
+        assert(partition !== undefined, `topic ${known.name} must have partition ${change.index}`)
         partitions[change.index] = changed(partition, change)
       }
       const hasDefaultReplication = known.hasDefaultReplication && !isFactorChosen

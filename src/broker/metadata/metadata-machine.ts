@@ -114,7 +114,10 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
   #readable(verdict: Verdict): Verdict {
     const message = eventFault(this.state.levels, verdict.events)
     if (message === null) return verdict
-    assert('errorCode' in verdict.outcome, `a command that can be refused: ${message}`)
+    assert(
+      'errorCode' in verdict.outcome,
+      `the outcome of a rejected metadata command must have an error code: ${message}`,
+    )
     const errorCode = ERROR_CODES.UNSUPPORTED_VERSION
     return { outcome: { ...verdict.outcome, errorCode, message }, events: [] }
   }
@@ -231,7 +234,10 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
     const alterations = command.alterations.map((alteration): ItemOutcome => {
       const key = `${alteration.resource}:${alteration.name}`
       if (named.has(key))
-        return { errorCode: ERROR_CODES.INVALID_REQUEST, message: 'The resource is named more than once' }
+        return {
+          errorCode: ERROR_CODES.INVALID_REQUEST,
+          message: 'The resource appears more than once in the request',
+        }
       named.add(key)
       const planned = this.#planAlteration(alteration)
       if (planned === null) return { errorCode: ERROR_CODES.NONE, message: null }
@@ -278,14 +284,14 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
       case 'broker':
         return name === '' || (BROKER_NUMBER.test(name) && this.state.brokers.has(Number(name)))
           ? { configs: this.state.brokerConfigs(name) }
-          : refused(ERROR_CODES.INVALID_REQUEST, `There is no broker ${name}`)
+          : refused(ERROR_CODES.INVALID_REQUEST, `Broker ${name} is not registered`)
       case 'topic': {
-        if (name === '') return refused(ERROR_CODES.INVALID_REQUEST, 'The name of a topic must not be empty')
+        if (name === '') return refused(ERROR_CODES.INVALID_REQUEST, 'The topic name must not be empty')
         const topic = this.state.topics.get(name)
         if (topic !== undefined) return { configs: topic.configs }
         const fault = topicNameFault(name)
         return fault === null
-          ? refused(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, `There is no topic ${name}`)
+          ? refused(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, `Topic ${name} does not exist`)
           : refused(ERROR_CODES.INVALID_TOPIC_EXCEPTION, fault)
       }
     }
@@ -294,7 +300,7 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
   #allocateProducerIds(command: CommandOf<'allocate-producer-ids'>): Verdict {
     const first = Math.max(this.state.nextProducerId, this.#leastProducerId)
     const end = first + PRODUCER_ID_BLOCK
-    assert(Number.isSafeInteger(end), 'producer ids do not run out')
+    assert(Number.isSafeInteger(end), 'producer ids are exhausted')
     return {
       outcome: { kind: 'allocate-producer-ids', block: { first, count: PRODUCER_ID_BLOCK } },
       events: [{ kind: 'producer-ids-allocated', brokerId: command.brokerId, end }],
@@ -342,7 +348,7 @@ function invalidConfig(message: string): Refused {
 /** The refusal of more configs than all resources may have. */
 const TOO_MANY_CONFIGS: Refused = {
   errorCode: ERROR_CODES.POLICY_VIOLATION,
-  message: `All resources together have configurations of ${CONFIGS_TOTAL_LENGTH_MAX} characters already`,
+  message: `The cluster has reached its limit of ${CONFIGS_TOTAL_LENGTH_MAX} characters for all configs combined`,
 }
 
 /** The configs of a resource that is there for their sake only, or why it can't have any: there are `countMax` already. */
@@ -353,12 +359,12 @@ function configsAt(
   countMax: number,
 ): { readonly configs: ReadonlyMap<string, string> } | Refused {
   if (name === '')
-    return { errorCode: ERROR_CODES.INVALID_REQUEST, message: `The name of a ${what} must not be empty` }
+    return { errorCode: ERROR_CODES.INVALID_REQUEST, message: `The ${what} name must not be empty` }
   const configs = all.get(name)
   if (configs === undefined && all.size >= countMax)
     return {
       errorCode: ERROR_CODES.POLICY_VIOLATION,
-      message: `${countMax} ${what}s have configurations already`,
+      message: `The cluster has reached its limit of ${countMax} ${what} entries with configs`,
     }
   return { configs: configs ?? new Map() }
 }
@@ -371,5 +377,8 @@ function verdict<Kind extends ItemCommand>(kind: Kind, planned: MetadataEvent | 
 }
 
 function duplicate(what: string): Refused {
-  return { errorCode: ERROR_CODES.INVALID_REQUEST, message: `The topic ${what} is given more than once` }
+  return {
+    errorCode: ERROR_CODES.INVALID_REQUEST,
+    message: `The topic ${what} appears more than once in the request`,
+  }
 }

@@ -156,7 +156,7 @@ export class MetadataNode {
     this.#leadership?.close()
     this.#isBehind = !Number.isFinite(this.#shownEnd) || this.#shownEnd < log.startOffset
     this.#leadership = new Leadership({
-      name: 'metadata machine',
+      name: 'metadata state machine',
       log,
       codec: metadataEventCodec,
       environment,
@@ -233,11 +233,15 @@ export class MetadataNode {
     const refusal = await this.#registration(addresses)
     const known = this.#image.brokers.get(nodeId)
     if (this.#isClosed) return
-    if (known === undefined) throw new Error(`the metadata log refused the broker: ${refusal}`)
+    if (known === undefined)
+      throw new Error(`failed to register this broker in the cluster metadata: ${refusal}`)
     if (refusal !== null)
-      logger.warn('the broker is not registered anew: the metadata log takes nothing now', {
-        reason: refusal,
-      })
+      logger.warn(
+        'failed to re-register this broker because cluster metadata is temporarily read-only; keeping the previous registration',
+        {
+          reason: refusal,
+        },
+      )
     this.#brokerEpoch = known.epoch
     logger.debug('registered', {
       node: nodeId,
@@ -286,13 +290,15 @@ export class MetadataNode {
         if (outcome.errorCode === ERROR_CODES.NONE) return null
         if (outcome.errorCode === ERROR_CODES.UNSUPPORTED_VERSION)
           throw new ReleaseTooOldError(outcome.message ?? '')
-        throw new NotAMemberError(`the metadata log refused the broker: ${outcome.message}`)
+        throw new NotAMemberError(`the cluster rejected this broker's registration: ${outcome.message}`)
       }
       const isAlone = this.#leadership !== null && this.#image.brokers.size < 2
       const isFinal = elsewhere === null || (isAlone && outcome.refused === 'unavailable')
       if (isFinal || this.#isClosed) return outcome.refused
       if (isFirst)
-        logger.warn('the broker waits for others: nobody leads the metadata', { reason: outcome.refused })
+        logger.warn('no controller is elected; waiting for a quorum of brokers to start', {
+          reason: outcome.refused,
+        })
       await new Promise<void>((resolve) => environment.setTimer(REGISTER_AGAIN_MS, resolve))
     }
   }
@@ -380,7 +386,7 @@ export class MetadataNode {
     const voters = this.#context.elsewhere?.voters ?? []
     if (command.kind !== 'unregister-broker' || !isGivingWay(command.brokerId, this.#image, voters))
       return null
-    const message = `Broker ${command.brokerId} has a vote on the metadata, which another one takes over: try it again in a moment`
+    const message = `Broker ${command.brokerId} is still being replaced as a voter in the metadata quorum: try again shortly`
     // The code at which Kafka's own client asks again by itself.
     return { kind: command.kind, errorCode: ERROR_CODES.REQUEST_TIMED_OUT, message }
   }
@@ -459,7 +465,7 @@ export class MetadataNode {
     const [created] = outcome.topics
     if (created!.topic !== null) return created!.topic
     if (created!.errorCode !== ERROR_CODES.TOPIC_ALREADY_EXISTS)
-      this.#context.logger.error('an internal topic cannot be created', {
+      this.#context.logger.error('failed to create an internal topic', {
         topic: name,
         reason: created!.message,
       })

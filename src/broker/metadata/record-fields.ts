@@ -50,7 +50,7 @@ export class Fields {
 
   flag(): boolean {
     const field = this.#take()
-    if (typeof field !== 'boolean') throw new MetadataRecordError('a field is not true or false')
+    if (typeof field !== 'boolean') throw new MetadataRecordError('a metadata record field is not a boolean')
     return field
   }
 
@@ -72,7 +72,8 @@ export class Fields {
   replicaTable(): void {
     this.#names = asArray(this.#take()).map((field) => {
       const name = asText(field)
-      if (!isReplicaId(name)) throw new MetadataRecordError('a field is not the name of a replica')
+      if (!isReplicaId(name))
+        throw new MetadataRecordError('a metadata record field is not a valid replica id')
       return name
     })
   }
@@ -81,7 +82,10 @@ export class Fields {
   replicaIds(places: unknown): ReplicaId[] {
     return asArray(places).map((place) => {
       const name = this.#names[asWhole(place)]
-      if (name === undefined) throw new MetadataRecordError('a replica is not in the table of names')
+      if (name === undefined)
+        throw new MetadataRecordError(
+          "a metadata record refers to a replica that is missing from the record's replica table",
+        )
       return name
     })
   }
@@ -111,20 +115,20 @@ export class Fields {
 
 /** The list that a field is. Throws a MetadataRecordError where it is none, and so do the others. */
 export function asArray(field: unknown): unknown[] {
-  if (!Array.isArray(field)) throw new MetadataRecordError('a field is not a list')
+  if (!Array.isArray(field)) throw new MetadataRecordError('a metadata record field is not a list')
   return field
 }
 
 /** The text that a field is. */
 export function asText(field: unknown): string {
-  if (typeof field !== 'string') throw new MetadataRecordError('a field is not a text')
+  if (typeof field !== 'string') throw new MetadataRecordError('a metadata record field is not a string')
   return field
 }
 
 /** The whole number that a field is. */
 export function asWhole(field: unknown): number {
   if (typeof field !== 'number' || !Number.isSafeInteger(field))
-    throw new MetadataRecordError('a field is not a whole number')
+    throw new MetadataRecordError('a metadata record field is not an integer')
   return field
 }
 
@@ -136,6 +140,6 @@ export function asWholes(field: unknown): number[] {
 /** The id that a field is in printed form. */
 export function asUuid(field: unknown): Uuid {
   const id = uuidFromString(asText(field))
-  if (id === null) throw new MetadataRecordError('a field is not an id')
+  if (id === null) throw new MetadataRecordError('a metadata record field is not a UUID')
   return id
 }

@@ -76,7 +76,7 @@ export class ReplicaPlacement {
   place(present: readonly number[], replicationFactor: number): readonly number[] {
     assert(
       replicationFactor - present.length <= this.#candidates.length,
-      'there are brokers for all replicas',
+      'there must be enough brokers to place all replicas',
     )
     const all = [...present]
     for (const id of present) this.#choose(id, true)

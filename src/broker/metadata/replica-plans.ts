@@ -57,7 +57,7 @@ export function planReports(
   if (partitions.length > REPORTS_MAX || !partitions.every(isWellFormed))
     return {
       errorCode: ERROR_CODES.INVALID_REQUEST,
-      message: 'The report has too many partitions, or wrong ones',
+      message: 'The partition state report contains too many partitions or invalid ones',
     }
   const changes = new ChangesByTopic<PartitionReport>()
   for (const { topicId, partition: index, ...report } of partitions) {
@@ -143,18 +143,20 @@ export function planReplicas(
   state: MetadataState,
 ): MetadataEvent | Refused | null {
   const topic = state.topicsById.get(topicId)
-  if (topic === undefined)
-    return { errorCode: ERROR_CODES.UNKNOWN_TOPIC_ID, message: 'There is no topic with this id' }
+  if (topic === undefined) return { errorCode: ERROR_CODES.UNKNOWN_TOPIC_ID, message: 'No topic has this id' }
   const partition = topic.partitions[index]
   if (partition === undefined)
-    return { errorCode: ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, message: 'The topic has no such partition' }
+    return { errorCode: ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, message: 'The partition does not exist' }
   const fault = replicasFault(replicas, null, new Set(state.brokers.keys()))
   if (fault !== null) return fault
   const generation = state.given.generation + 1
   const replicaIds = changedReplicaIds(partition, replicas, generation, state)
   if (isSameList(replicaIds, partition.replicaIds)) return null
   if (!isReported(partition))
-    return { errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, message: 'The partition has not had a leader yet' }
+    return {
+      errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE,
+      message: 'The partition has not elected its first leader yet',
+    }
   return {
     kind: 'replicas-changed',
     generation,

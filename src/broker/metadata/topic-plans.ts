@@ -43,7 +43,10 @@ export function planTopic(
   if (state.topics.has(name))
     return refused(ERROR_CODES.TOPIC_ALREADY_EXISTS, `Topic '${name}' already exists`)
   if (!internal && isReservedTopic(name))
-    return refused(ERROR_CODES.INVALID_REQUEST, `Topic ${name} is internal: only the broker creates it`)
+    return refused(
+      ERROR_CODES.INVALID_REQUEST,
+      `Topic ${name} is internal and can only be created by the broker`,
+    )
   const colliding = state.collidingTopic(name)
   if (colliding !== null)
     return refused(
@@ -54,8 +57,7 @@ export function planTopic(
   if ('errorCode' in assignment) return assignment
   const configs = new Map<string, string>()
   for (const [option, value] of creation.configs) {
-    if (value === null)
-      return refused(ERROR_CODES.INVALID_CONFIG, `The configuration ${option} of a new topic has no value`)
+    if (value === null) return refused(ERROR_CODES.INVALID_CONFIG, `Topic config ${option} must have a value`)
     configs.set(option, value.trim())
   }
   const wrong = topicConfigsFault(configs, options, state.dynamicConfigs)
@@ -127,17 +129,17 @@ function defaultReplicationFactor(state: MetadataState, options: BrokerOptions):
 function tooManyPartitions(options: BrokerOptions): Refused {
   return refused(
     ERROR_CODES.POLICY_VIOLATION,
-    `There would be more partitions than max.broker.partitions allows, ${options.get('max.broker.partitions')}`,
+    `The number of partitions would exceed max.broker.partitions (${options.get('max.broker.partitions')})`,
   )
 }
 
 function freshTopicId(state: MetadataState, now: Now): TopicCreated['id'] {
   for (let draw = 0; draw < ID_DRAWS_MAX; draw++) {
     const id = uuidFromString(now.uniqueId())
-    assert(id !== null, 'a unique id is 16 bytes')
+    assert(id !== null, 'a unique id must be 16 bytes long')
     if (!state.topicsById.has(id)) return id
   }
-  throw new Error(`${ID_DRAWS_MAX} ids in a row were taken`)
+  throw new Error(`failed to generate an unused topic id after ${ID_DRAWS_MAX} attempts`)
 }
 
 /** The topic that a reference means and that clients may delete, or why not. */
@@ -145,8 +147,8 @@ export function planDeletion(reference: TopicReference, state: MetadataState): T
   const topic = 'id' in reference ? state.topicsById.get(reference.id) : state.topics.get(reference.name)
   if (topic === undefined)
     return 'id' in reference
-      ? refused(ERROR_CODES.UNKNOWN_TOPIC_ID, 'There is no topic with this id')
-      : refused(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, 'There is no topic with this name')
+      ? refused(ERROR_CODES.UNKNOWN_TOPIC_ID, 'No topic has this id')
+      : refused(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, 'The topic does not exist')
   if (topic.internal)
     return refused(ERROR_CODES.INVALID_REQUEST, `Topic ${topic.name} is internal and cannot be deleted`)
   return topic
@@ -163,14 +165,14 @@ export function planPartitions(
   const topic = state.topics.get(addition.name)
   if (topic === undefined) return refused(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, null)
   if (topic.internal)
-    return refused(ERROR_CODES.INVALID_REQUEST, `Topic ${topic.name} is internal and cannot grow`)
+    return refused(ERROR_CODES.INVALID_REQUEST, `Cannot add partitions to internal topic ${topic.name}`)
   const from = topic.partitions.length
   if (addition.count === from)
     return refused(ERROR_CODES.INVALID_PARTITIONS, `The topic already has ${from} partition(s)`)
   if (addition.count < from)
     return refused(
       ERROR_CODES.INVALID_PARTITIONS,
-      `The topic ${topic.name} has ${from} partition(s), ${addition.count} would not be more`,
+      `Topic ${topic.name} has ${from} partition(s) and cannot be reduced to ${addition.count}`,
     )
   const missing = addition.count - from
   if (missing > spare) return tooManyPartitions(options)
@@ -189,7 +191,7 @@ export function planPartitions(
   if (addition.assignment.length !== missing)
     return refused(
       ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
-      `There are ${missing} partition(s) to add and ${addition.assignment.length} assignment(s)`,
+      `The request adds ${missing} partition(s), but has ${addition.assignment.length} replica assignment(s)`,
     )
   const brokers = new Set(state.brokers.keys())
   for (const replicas of addition.assignment) {

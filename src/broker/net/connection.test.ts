@@ -317,7 +317,7 @@ describe('limits', () => {
       await nextTurn()
     }
     expect(handled).toBeLessThan(200)
-    expect(rig.lines.some((line) => line.includes('does not read its answers'))).toBe(true)
+    expect(rig.lines.some((line) => line.includes('stopped reading responses'))).toBe(true)
     expect(rig.budget.usedBytes).toBe(0)
   })
 

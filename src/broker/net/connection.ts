@@ -149,7 +149,7 @@ export class Connection implements ExchangeOwner, DirectReader, Debtor {
 
   giveUp(): void {
     const { unreadBytes } = this
-    this.#closeBecause('unread answers have used up their memory', { unreadBytes })
+    this.#closeBecause('memory limit for responses that clients have not read was reached', { unreadBytes })
   }
 
   /** Whether its client has sent a byte. */
@@ -159,7 +159,7 @@ export class Connection implements ExchangeOwner, DirectReader, Debtor {
 
   /** Closes a client that has said nothing since it came. */
   endSilence(): void {
-    this.#closeBecause('client says nothing', {})
+    this.#closeBecause('client sent no data after connecting', {})
   }
 
   /** Whether its client has said who it is, where it has to. */
@@ -169,7 +169,7 @@ export class Connection implements ExchangeOwner, DirectReader, Debtor {
 
   /** Closes a client that has not said who it is in the time for it. */
   endStranger(): void {
-    this.#closeBecause('client has not authenticated in time', {})
+    this.#closeBecause('client did not authenticate in time', {})
   }
 
   /** Called now and then: closes a client that has been idle or has stood still for too long. */
@@ -187,7 +187,7 @@ export class Connection implements ExchangeOwner, DirectReader, Debtor {
     const stillMs = nowMs - this.#activeMs
     if (unsentBytes > 0) {
       if (stillMs >= stallMsMax(false))
-        this.#closeBecause('client does not read its answers', { unsentBytes })
+        this.#closeBecause('client stopped reading responses', { unsentBytes })
     } else if (this.#muteTimer !== null && this.#exchanges.length === 0) {
       // Whether it is still there shows only when it is read.
       this.#closeIdle(stillMs)
@@ -195,7 +195,7 @@ export class Connection implements ExchangeOwner, DirectReader, Debtor {
       this.#activeMs = nowMs
     } else if (!this.#splitter.atBoundary) {
       if (stillMs >= stallMsMax(this.#keepsOthersWaiting))
-        this.#closeBecause('client stopped in the middle of a request', {})
+        this.#closeBecause('client stalled in the middle of a request', {})
     } else if (this.#exchanges.length > 0) {
       this.#activeMs = nowMs
     } else this.#closeIdle(stillMs)
@@ -223,9 +223,9 @@ export class Connection implements ExchangeOwner, DirectReader, Debtor {
       nowMs,
       false,
     )
-    if (sendsSlowly) this.#closeBecause('client sends a request too slowly', {})
+    if (sendsSlowly) this.#closeBecause('client is sending a request too slowly', {})
     else if (readsSlowly)
-      this.#closeBecause('client reads its answers too slowly', { unsentBytes: pendingBytes })
+      this.#closeBecause('client is reading responses too slowly', { unsentBytes: pendingBytes })
   }
 
   charged({ isOfStranger }: Exchange, bytes: number): void {
@@ -379,7 +379,7 @@ export class Connection implements ExchangeOwner, DirectReader, Debtor {
   #mayBeThatLarge(size: number): boolean {
     if (!this.isKnown) {
       if (size <= LOGIN_BYTES_MAX) return true
-      this.#closeBecause('request too large for a client that has not authenticated', { size })
+      this.#closeBecause('request too large for an unauthenticated client', { size })
       return false
     }
     const apiKey = this.#splitter.peekInt16()
@@ -463,7 +463,7 @@ export class Connection implements ExchangeOwner, DirectReader, Debtor {
   #tellFault(error: unknown): void {
     if (error instanceof AssertionError) throw error
     const fields = { ...this.info.logFields, ...faultFields(error) }
-    this.#setting.log.log('error', 'a fault of the broker: closing the connection', fields)
+    this.#setting.log.log('error', 'internal broker error: closing the connection', fields)
   }
 
   /** A client that goes away is nothing to speak of; what could not be read to be sent is. */

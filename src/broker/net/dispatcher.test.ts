@@ -137,7 +137,7 @@ describe('what nobody foresaw', () => {
       const neighbour = await rig.connect()
       const { answers, line } = await refused(heartbeatFrame(1, how))
       expect(answers).toBe(0)
-      expect(line).toContain('request failed by a fault of the broker')
+      expect(line).toContain('request failed with an internal broker error')
       expect(line).toContain('dispatcher.test.ts')
       neighbour.write(heartbeatFrame(2, 'fine'))
       expect(await neighbour.nextId()).toBe(2)

@@ -239,7 +239,7 @@ export class Dispatcher {
       const { reason, stack } = faultFields(error)
       this.#closing(
         exchange,
-        'request failed by a fault of the broker',
+        'request failed with an internal broker error',
         { ...fields, reason, stack },
         'error',
       )

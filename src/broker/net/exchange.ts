@@ -86,7 +86,7 @@ export class Exchange implements RequestContext, Outgoing {
 
   /** Answers the request; one of the three is called by the dispatcher, once. Takes over the regions of the frame. */
   answer(frame: WrittenFrame): void {
-    assert(this.outcome === 'pending', 'a request is settled once')
+    assert(this.outcome === 'pending', 'a request must not be completed twice')
     this.outcome = 'answer'
     this.parts = flatten(frame.pieces)
     this.byteLength = frame.byteLength
@@ -95,13 +95,13 @@ export class Exchange implements RequestContext, Outgoing {
   }
 
   answerNothing(): void {
-    assert(this.outcome === 'pending', 'a request is settled once')
+    assert(this.outcome === 'pending', 'a request must not be completed twice')
     this.outcome = 'nothing'
     this.#owner.settled(this)
   }
 
   closeConnection(): void {
-    assert(this.outcome === 'pending', 'a request is settled once')
+    assert(this.outcome === 'pending', 'a request must not be completed twice')
     this.outcome = 'close'
     this.#owner.settled(this)
   }
@@ -125,7 +125,7 @@ function flatten(pieces: WrittenFrame['pieces']): readonly BytePart[] {
 function sourceParts(source: RecordsSource): ByteSource['parts'] {
   assert(
     'parts' in source && Array.isArray(source.parts),
-    'records of an answer are a Buffer or a ByteSource',
+    'the records in a response must be a Buffer or a ByteSource',
   )
   return source.parts
 }

@@ -85,7 +85,7 @@ export class FrameMemory implements FrameBuffers {
   give(buffer: Buffer): void {
     const { length } = buffer
     if (!this.#recycling || length < CLASS_BYTES_MIN || length > CLASS_BYTES_MAX) return
-    assert(buffer.buffer.byteLength === length, 'what is given back is the whole of what was taken')
+    assert(buffer.buffer.byteLength === length, 'a request buffer must be returned to the pool in full')
     if (this.#poisonByte !== null) buffer.fill(this.#poisonByte)
     if (this.#idleBytes + length > this.#idleBytesMax) return
     this.#idle[classOf(length)]!.push(buffer)

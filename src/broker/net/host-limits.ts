@@ -69,7 +69,7 @@ export class HostLimits {
     try {
       for (const address of await this.#resolve(name)) byHost.set(address, count)
     } catch (error) {
-      this.#logger.warn('max.connections.per.ip.overrides names a host that is not known', {
+      this.#logger.warn('failed to resolve a host in max.connections.per.ip.overrides', {
         host: name,
         reason: String(error),
       })

@@ -81,12 +81,12 @@ describe('limits', () => {
     const clients = [await rig.connect(), await rig.connect(), await rig.connect()]
     await until(() => rig.listener.connectionCount === 3)
     for (let count = 0; count < 3; count++) await (await rig.connect()).closed
-    expect(rig.listener.traffic.refused.get('open files used up')).toBe(3)
-    expect(rig.lines.filter((line) => line.includes('open files used up'))).toHaveLength(1)
+    expect(rig.listener.traffic.refused.get('out of file descriptors')).toBe(3)
+    expect(rig.lines.filter((line) => line.includes('out of file descriptors'))).toHaveLength(1)
     expect([descriptors.room('log'), descriptors.room('other')]).toEqual([4, 1])
     clients[0]!.socket.destroy()
     await until(() => rig.listener.connectionCount === 2)
-    expect(rig.lines.at(-1)).toMatch(/there are open files again.*"refused":3|there are open files again.*3/)
+    expect(rig.lines.at(-1)).toMatch(/file descriptors are available again.*rejected=3/)
     const next = await rig.connect()
     next.write(heartbeatFrame(5))
     expect(await next.nextId()).toBe(5)
@@ -139,7 +139,7 @@ describe('clients that come', () => {
     expect(rig.listener.connectionCount).toBe(2)
     environment.advance(2001)
     await silent.closed
-    expect(rig.lines.at(-1)).toContain('client says nothing')
+    expect(rig.lines.at(-1)).toContain('client sent no data')
     expect(rig.listener.silentCount).toBe(1)
     spoken.write(heartbeatFrame(2))
     expect(await spoken.nextId()).toBe(2)

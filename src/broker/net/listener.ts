@@ -31,7 +31,7 @@ const BACKLOG = 511
 /** The longest time for which a client that comes too early is held. */
 const HELD_MS_MAX = 1000
 const SIZE_BYTES = 4
-const NO_DESCRIPTORS = 'open files used up'
+const NO_DESCRIPTORS = 'out of file descriptors'
 /** The share of its connections for which there must be room again before a listener says so. */
 const ROOM_AGAIN_SHARE = 0.1
 
@@ -63,7 +63,7 @@ export interface ListenerOptions {
   readonly frameBytesMax?: number | undefined
   /** connections.max.idle.ms: 10 minutes if not said. */
   readonly idleMsMax?: number | undefined
-  /** connections.max.silent.ms: 5 seconds if not said, 0 for no limit. */
+  /** connections.first.byte.timeout.ms: 5 seconds if not said, 0 for no limit. */
   readonly silentMsMax?: number | undefined
   /** socket.listen.backlog.size: 511 if not said. */
   readonly backlog?: number | undefined
@@ -206,7 +206,9 @@ export class Listener {
         resolve()
       })
     })
-    this.#server.on('error', (error) => this.#log.log('error', 'accepting failed', { reason: error.message }))
+    this.#server.on('error', (error) =>
+      this.#log.log('error', 'failed to accept a connection', { reason: error.message }),
+    )
     this.#scheduleSweep()
   }
 
@@ -277,7 +279,7 @@ export class Listener {
     this.traffic.refuse(refusal)
     if (refusal === NO_DESCRIPTORS) this.#tellOfDescriptors()
     else
-      this.#log.log('warn', `${refusal}: connection refused`, {
+      this.#log.log('warn', `${refusal}: connection rejected`, {
         client: host,
         listener: this.#options.name,
       })
@@ -340,10 +342,13 @@ export class Listener {
   /** Said once until there is room again, however many come. */
   #tellOfDescriptors(): void {
     if (this.#refusedForDescriptors === null)
-      this.#options.logger.warn('open files used up: new connections are closed until others have gone', {
-        listener: this.#options.name,
-        connections: this.#options.descriptors?.used('connection'),
-      })
+      this.#options.logger.warn(
+        'out of file descriptors; rejecting new connections until existing ones close (raise ulimit -n)',
+        {
+          listener: this.#options.name,
+          connections: this.#options.descriptors?.used('connection'),
+        },
+      )
     this.#refusedForDescriptors = (this.#refusedForDescriptors ?? 0) + 1
   }
 
@@ -357,9 +362,9 @@ export class Listener {
     descriptors.release('connection')
     const roomMin = descriptors.limit('connection') * ROOM_AGAIN_SHARE
     if (this.#refusedForDescriptors === null || descriptors.room('connection') < roomMin) return
-    logger.info('there are open files again: new connections are let in', {
+    logger.info('file descriptors are available again; accepting new connections', {
       listener: name,
-      refused: this.#refusedForDescriptors,
+      rejected: this.#refusedForDescriptors,
     })
     this.#refusedForDescriptors = null
   }

@@ -104,7 +104,7 @@ export class Login {
   }
 
   #outOfTurn(exchange: Exchange): void {
-    this.#noteRefusal('a request before the authentication')
+    this.#noteRefusal('the client sent a request before authenticating')
     exchange.closeConnection()
   }
 
@@ -119,7 +119,7 @@ export class Login {
     const errorCode = mechanism === undefined ? ERROR_CODES.UNSUPPORTED_SASL_MECHANISM : ERROR_CODES.NONE
     const answer = answerOf('SaslHandshake', header, { errorCode, mechanisms: [...mechanisms.keys()] })
     if (mechanism === undefined) {
-      this.#refuse(exchange, answer, 'an unknown mechanism')
+      this.#refuse(exchange, answer, 'the client requested an unsupported SASL mechanism')
       return false
     }
     this.#mechanism = mechanism
@@ -141,7 +141,11 @@ export class Login {
     }
     const apiKey = frame.length >= 2 ? readInt16(frame, 0) : -1
     if (apiKey !== AUTHENTICATE.key) {
-      this.#refuse(exchange, illegalSaslState(frame), 'another request during the authentication')
+      this.#refuse(
+        exchange,
+        illegalSaslState(frame),
+        'the client sent an unexpected request during SASL authentication',
+      )
       return
     }
     const asked = this.#read(exchange, frame, 'SaslAuthenticate')
@@ -195,7 +199,7 @@ export class Login {
       return `Cannot change principals during re-authentication from User.${before}: User.${principal.name}`
     return this.#mechanism!.name === this.#sessionMechanism
       ? null
-      : `This connection was authenticated by ${this.#sessionMechanism}, and stays so`
+      : `Cannot change the SASL mechanism during re-authentication: this connection uses ${this.#sessionMechanism}`
   }
 
   /** Returns the time that the session has, ms; 0: no end. */

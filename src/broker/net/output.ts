@@ -46,7 +46,7 @@ export class Output {
   }
 
   push(outgoing: Outgoing): void {
-    assert(!this.#closed, 'nothing is pushed to a closed output')
+    assert(!this.#closed, 'cannot queue a response on a closed connection')
     this.#queue.push(outgoing)
     this.pendingBytes += outgoing.byteLength
     if (this.#scheduled) return

@@ -68,7 +68,7 @@ test('a request of too many elements closes its connection before they are made'
   client.write(metadataFrame(REQUEST_ELEMENTS_MAX + 1))
   await client.closed
   expect(handled).toBe(0)
-  expect(rig.lines.at(-1)).toContain('more elements than a request may have')
+  expect(rig.lines.at(-1)).toContain('more array elements would exceed the limit')
   await until(() => rig.budget.usedBytes === 0)
 })
 
@@ -90,7 +90,7 @@ test('a frame that announces much and stands still is cut off after 5 s when oth
   environment.advance(5000)
   await holder.closed
   expect(await other.nextId()).toBe(2)
-  expect(rig.lines.some((line) => line.includes('stopped in the middle of a request'))).toBe(true)
+  expect(rig.lines.some((line) => line.includes('stalled in the middle of a request'))).toBe(true)
 })
 
 test('the same alone has its 30 s', async () => {
@@ -121,6 +121,6 @@ test('a request that comes a byte at a time is cut off, although it never stands
     environment.advance(5000)
   }
   await trickler.closed
-  expect(rig.lines.at(-1)).toContain('client sends a request too slowly')
+  expect(rig.lines.at(-1)).toContain('client is sending a request too slowly')
   expect(rig.budget.usedBytes).toBe(0)
 })

@@ -422,7 +422,7 @@ describe('answers with regions', () => {
     client.write(fetchFrame(1))
     await client.closed
     expect(client.frameCount).toBe(0)
-    expect(rig.lines.at(-1)).toContain('the file ends before the region')
+    expect(rig.lines.at(-1)).toContain('the segment file ended before the requested byte range')
     expect(region!.released).toBe(1)
   })
 })

@@ -60,7 +60,7 @@ export class RegionSender {
    * must not be released before `done`, also when the socket is destroyed meanwhile.
    */
   send(socket: Socket, region: FileRegion, done: TransferDone): RegionTransfer {
-    assert(socket.writableLength === 0, 'a region is sent when the socket holds nothing')
+    assert(socket.writableLength === 0, 'the socket write buffer must be empty before sendfile')
     const transfer = new Transfer(this, socket, region, done)
     transfer.start()
     return transfer
@@ -168,7 +168,7 @@ class Transfer implements RegionTransfer {
   /** Holds its own descriptor of the socket: one that is closed meanwhile must not come to mean another file. */
   readonly #sendCold = (): void => {
     const calls = this.#calls
-    assert(calls !== null, 'sendfile is asked for where it is')
+    assert(calls !== null, 'sendfile must be available before it is used')
     const socketFd = socketDescriptor(this.#socket)
     const ownFd = socketFd < 0 ? -1 : calls.duplicate(socketFd)
     if (ownFd < 0) {
@@ -222,7 +222,7 @@ class Transfer implements RegionTransfer {
       return
     }
     if (byteLength <= 0) {
-      this.#finish(new RegionTruncated('the file ends before the region'))
+      this.#finish(new RegionTruncated('the segment file ended before the requested byte range'))
       return
     }
     this.#copyingBytes = byteLength
@@ -263,7 +263,7 @@ function socketDescriptor(socket: Socket): number {
 }
 
 function socketGone(): Error {
-  return new Error('the socket was closed while a region was being sent')
+  return new Error('the socket closed while segment data was being sent')
 }
 
 function asError(error: unknown): Error {

@@ -77,7 +77,7 @@ it('clients that do not read their answers are closed when these take too much; 
     idle.push(client)
   }
   await until(() => listener.connectionCount < 5)
-  expect(lines.at(-1)).toContain('unread answers have used up their memory')
+  expect(lines.at(-1)).toContain('memory limit for responses that clients have not read was reached')
   neighbour.write(heartbeatFrame(7))
   expect(await neighbour.nextId()).toBe(7)
   for (const client of idle) client.socket.destroy()

@@ -180,7 +180,7 @@ export class Compactor {
     if (!isLack(failure)) this.#unreadable.set(partition.log, partition.log.corruptions.healedCount)
     if (isUnreadable(failure)) partition.readFailed(failure)
     const { topic, index } = partition
-    this.#logger.error('a log cannot be compacted', { topic, partition: index, reason: failure.message })
+    this.#logger.error('log compaction failed', { topic, partition: index, reason: failure.message })
   }
 }
 

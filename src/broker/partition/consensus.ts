@@ -322,7 +322,7 @@ export class Consensus implements LocalReplica {
 
   /** Has the core do `work`, then does what it wants, until it wants nothing more. */
   call(work: (group: RaftGroup) => void): void {
-    assert(!this.#isCalling, 'one call of a Raft core ends before the next begins')
+    assert(!this.#isCalling, 'calls into a Raft group must not be reentrant')
     this.#isCalling = true
     const group = this.group
     work(group)

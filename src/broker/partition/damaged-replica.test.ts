@@ -78,7 +78,7 @@ it('a replica that has committed what its leader lacks is told as such, and foll
   const { consensus } = first!.partition!.replica
   consensus.feed(['2'])
   await group.settle()
-  expect(first!.lines[0]).toMatch(/^ERROR a replica has committed other records .* replica=2/)
+  expect(first!.lines[0]).toMatch(/^ERROR a follower's committed records differ .* replica=2/)
   group.stop(second!, false)
   await group.start(second!)
   consensus.unanswered('2')

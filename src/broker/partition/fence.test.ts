@@ -79,7 +79,7 @@ describe('a fence', () => {
     await write(batchOf(['a', 5], ['b', 1]))
     const refusal = fence.refusal(batchOf(['b', 9], null, ['a', 6], ['a', 5], ['a', 'x']), FENCED, 1)!
     expect(refusal.recordErrors.map(({ batchIndex }) => batchIndex)).toEqual([3, 4])
-    expect(refusal.message).toContain('token 5 of the lock a is out of date: 6')
+    expect(refusal.message).toContain('token 5 for lock a is stale: the oldest valid token is 6')
     expect(await write(batchOf(['b', 1], ['a', 5]))).toBe(0)
   })
 

@@ -96,7 +96,7 @@ export class Fence {
     if (recordErrors.length > 0)
       return {
         errorCode: ERROR_CODES.POLICY_VIOLATION,
-        message: `refused by fence.enable: ${recordErrors[0]!.message}`,
+        message: `rejected by fence.enable: ${recordErrors[0]!.message}`,
         recordErrors,
       }
     if (toAsk.size > 0 && waiting.tries < TRIES_MAX) {
@@ -148,20 +148,20 @@ export class Fence {
 }
 
 function outOfDate(lock: string, token: number, oldest: number): string {
-  return `token ${token} of the lock ${lock} is out of date: ${oldest} is the oldest that counts`
+  return `fencing token ${token} for lock ${lock} is stale: the oldest valid token is ${oldest}`
 }
 
 function neverGiven(lock: string, token: number): string {
-  return `token ${token} of the lock ${lock} was never given to anybody`
+  return `fencing token ${token} was never issued for lock ${lock}`
 }
 
 const MESSAGES = {
-  missing: 'the record has no headers fence.lock and fence.token',
-  malformed: 'the header fence.lock is no name of a lock, or fence.token no whole number above 0',
+  missing: 'the record must have the headers fence.lock and fence.token',
+  malformed: 'the fence.lock header must be a valid lock name, and fence.token must be a positive integer',
 } as const
 
 const UNKNOWN: BatchRefusal = {
   errorCode: ERROR_CODES.NOT_ENOUGH_REPLICAS,
-  message: 'it is not known yet who holds the lock that the records name: send them again',
+  message: "cannot verify the records' fencing token yet because the lock's state is unavailable: retry",
   recordErrors: NO_RECORD_ERRORS,
 }

@@ -256,7 +256,7 @@ export class FollowerFeed {
   }
 
   #damagedAt(offset: number): Promise<never> {
-    const what = `a follower waits for the records from ${offset} on, which are damaged`
+    const what = `cannot replicate to a follower: records starting at offset ${offset} are corrupt`
     return Promise.reject(new StorageError('corrupt', this.#log.pathOf(offset), what))
   }
 }

@@ -107,17 +107,17 @@ export class Healer {
       if (outcome === 'whole') {
         this.healedCount++
         log.corruptions.healed(segment.baseOffset, segment.endOffset)
-        this.#logger.info('damaged records were brought back from another replica', {
+        this.#logger.info('repaired corrupt records from another replica', {
           ...fields,
           bytes: mend.fetchedBytes,
-          ...(mend.givenUpCount > 0 ? { recordsGivenUp: mend.givenUpCount } : {}),
+          ...(mend.givenUpCount > 0 ? { recordsLost: mend.givenUpCount } : {}),
         })
       }
       if (outcome === 'unavailable') this.#giveWay(damaged)
       return outcome !== 'unavailable'
     } catch (error) {
       if (error instanceof AssertionError) throw error
-      this.#logger.warn('a damaged segment cannot be replaced', { ...fields, reason: String(error) })
+      this.#logger.warn('failed to repair a corrupt segment', { ...fields, reason: String(error) })
       return false
     }
   }
@@ -135,7 +135,7 @@ export class Healer {
     if (replica.consensus.leader === null) log.replica.stickAt(null)
     if (!hasWaited || !replica.consensus.isLeading || from >= endOffset) return
     this.#logger.error(
-      'records that are not committed are damaged: another replica is to lead, with or without them',
+      'uncommitted records are corrupt; stepping down as leader so that another replica takes over, possibly without them',
       { topic, partition: index, from, endOffset },
     )
     log.replica.stickAt(from)
@@ -162,7 +162,7 @@ export class Healer {
     if (!(await this.#registry.renew(partition))) return false
     this.healedCount++
     log.corruptions.healed(0, Number.POSITIVE_INFINITY)
-    this.#logger.info('a compacted log with damaged records is begun anew: its leader fills it', {
+    this.#logger.info('discarded a corrupt compacted log; replicating it again from the leader', {
       ...{ topic, partition: index, endOffset },
     })
     return true

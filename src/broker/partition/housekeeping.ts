@@ -43,7 +43,10 @@ export class Housekeeping {
     this.#neededFrom = options.neededFrom
     this.#isRoomLow = options.isRoomLow ?? (() => false)
     this.#clock = new DoubtedClock(options.environment, (aheadMs) =>
-      options.logger.warn('the clock was set ahead: records expire by it in an hour', { aheadMs }),
+      options.logger.warn(
+        'the system clock jumped forward; retention will wait one hour before using the new time',
+        { aheadMs },
+      ),
     )
   }
 
@@ -90,7 +93,7 @@ export class Housekeeping {
       this.#logger.info('retention deleted segments', fields)
     } catch (error) {
       this.failures++
-      this.#logger.error('retention failed', {
+      this.#logger.error('failed to apply log retention', {
         topic: partition.topic,
         partition: partition.index,
         reason: String(error),

@@ -58,7 +58,7 @@ export class LocalTopics {
       if (!isLack(error)) throw error
       const names = topics.filter((topic) => !this.#isOpen(topic)).map(({ name }) => name)
       for (const name of names) this.#waiting.add(name)
-      this.#logger.error('topics cannot be opened', { topics: names.join(', '), reason: error.message })
+      this.#logger.error('failed to open topics', { topics: names.join(', '), reason: error.message })
       this.#openLater()
     }
     this.#metadata.subscribe((change) => this.#changed(change))
@@ -182,7 +182,10 @@ export class LocalTopics {
   #enqueue(name: string, work: () => Promise<void>): Promise<boolean> {
     const settled = (this.#work.get(name) ?? Promise.resolve(true)).then(work).then(
       () => {
-        if (this.#waiting.delete(name)) this.#logger.info('there is room for the topic now', { topic: name })
+        if (this.#waiting.delete(name))
+          this.#logger.info('opened a topic that was waiting for disk space or file descriptors', {
+            topic: name,
+          })
         return true
       },
       (error: unknown) => {
@@ -193,7 +196,7 @@ export class LocalTopics {
           if (!this.#isClosed) this.#openLater()
         }
         if (!isSaid)
-          this.#logger.error('a topic cannot be opened or deleted', { topic: name, reason: String(error) })
+          this.#logger.error('failed to open or delete a topic', { topic: name, reason: String(error) })
         return false
       },
     )

@@ -62,7 +62,7 @@ export class ReadFaults {
     const nowMs = this.#environment.monotonicMs()
     if (nowMs - this.#saidMs >= SAID_AGAIN_MS) {
       this.#saidMs = nowMs
-      this.#logger.error('a log cannot be read', { ...this.#fields, error: error.message })
+      this.#logger.error('failed to read a partition log', { ...this.#fields, error: error.message })
     }
     if (error.fault === 'missing' || isUnreadable(error)) this.#damaged(error.path)
     return error.fault === 'corrupt' ? ERROR_CODES.CORRUPT_MESSAGE : ERROR_CODES.KAFKA_STORAGE_ERROR

@@ -53,7 +53,7 @@ const NO_RECORD_ERRORS: readonly RecordError[] = []
 const NO_TRANSACTIONS: readonly AbortedTransaction[] = []
 
 /** The refusal of records while there is room left for what the broker itself writes. */
-const NO_ROOM = refused(ERROR_CODES.KAFKA_STORAGE_ERROR, 'there is hardly any room left on the disk')
+const NO_ROOM = refused(ERROR_CODES.KAFKA_STORAGE_ERROR, 'the broker is critically low on disk space')
 
 /**
  * One partition as its writers and readers see it: it judges batches, gives them their offsets, and answers reads up to
@@ -110,9 +110,12 @@ export class Partition {
       ...options,
       readFailed: (error) => this.#readFaults.tell(error),
       contradicted: (replica, endOffset) =>
-        options.logger.error('a replica has committed other records than its leader: it is sent nothing', {
-          ...{ topic: this.topic, partition: this.index, replica, endOffset },
-        }),
+        options.logger.error(
+          "a follower's committed records differ from the leader's; stopped replicating to that follower",
+          {
+            ...{ topic: this.topic, partition: this.index, replica, endOffset },
+          },
+        ),
       elected: () => {
         if (!this.replica.isLone) this.refused.begunToLead()
       },
@@ -182,7 +185,8 @@ export class Partition {
    */
   appendMarker(marker: TransactionMarker): Appended {
     const errorCode = this.checkMarker(marker)
-    if (errorCode !== 0) return refused(errorCode, 'the marker is out of date')
+    if (errorCode !== 0)
+      return refused(errorCode, 'the transaction marker has a stale producer or coordinator epoch')
     return this.appendOwn(markerBatch(marker, this.#environment.wallMs()))
   }
 
@@ -245,11 +249,11 @@ export class Partition {
   refusal(acknowledgement: Acknowledgement): BatchRefusal | null {
     const isEnding = this.#draining || this.replica.isResigning
     const notLeader = isEnding ? ERROR_CODES.NOT_LEADER_OR_FOLLOWER : this.replica.checkLeader(NO_EPOCH)
-    if (notLeader !== 0) return refused(notLeader, 'this broker does not lead the partition')
+    if (notLeader !== 0) return refused(notLeader, 'this broker is not the leader of the partition')
     if (acknowledgement === 'committed' && this.config.minInsyncReplicas > this.replica.inSync.length)
       return refused(
         ERROR_CODES.NOT_ENOUGH_REPLICAS,
-        `min.insync.replicas is ${this.config.minInsyncReplicas}, replicas in sync are ${this.replica.inSync.length}`,
+        `the partition has ${this.replica.inSync.length} in-sync replica(s), but min.insync.replicas is ${this.config.minInsyncReplicas}`,
       )
     const refusal = this.log.refusal()
     if (refusal === null) return null
@@ -274,12 +278,18 @@ export class Partition {
       case 'out-of-order':
         return refused(
           ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER,
-          'the sequence number does not follow the last one',
+          "the producer's sequence number is out of order",
         )
       case 'fenced':
-        return refused(ERROR_CODES.INVALID_PRODUCER_EPOCH, 'a newer epoch of this producer has written')
+        return refused(
+          ERROR_CODES.INVALID_PRODUCER_EPOCH,
+          'the producer was fenced by a newer producer epoch',
+        )
       case 'in-transaction':
-        return refused(ERROR_CODES.INVALID_TXN_STATE, 'the transaction of this producer is open')
+        return refused(
+          ERROR_CODES.INVALID_TXN_STATE,
+          'the batch is not valid while this producer has an open transaction',
+        )
     }
   }
 

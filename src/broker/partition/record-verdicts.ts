@@ -78,7 +78,9 @@ export function unpackLimits({ unpacksBatches, messageBytesMax }: TopicConfig): 
 export function sizeRefusal(batch: Buffer, config: TopicConfig): BatchRefusal | null {
   const bytes = batchBytes(batch, 0)
   if (bytes > config.messageBytesMax)
-    return tooLarge(`the batch has ${bytes} bytes, max.message.bytes is ${config.messageBytesMax}`)
+    return tooLarge(
+      `the batch is ${bytes} bytes, which exceeds max.message.bytes (${config.messageBytesMax})`,
+    )
   const hasTooMany = config.unpacksBatches && batchRecordCount(batch, 0) > LOOP_LIMITS.recordsMax
   return hasTooMany ? tooLargeUnpacked(config) : null
 }
@@ -101,7 +103,7 @@ export function recordsRefusal(verdict: RecordsVerdict, config: TopicConfig): Ba
     if (unpacking.kind === 'too-large') return tooLargeUnpacked(config)
     return {
       errorCode: UNPACKING_CODES[unpacking.kind],
-      message: `the records can't be unpacked: ${unpacking.message}`,
+      message: `failed to decompress the records: ${unpacking.message}`,
       recordErrors: NO_RECORD_ERRORS,
     }
   }
@@ -110,7 +112,7 @@ export function recordsRefusal(verdict: RecordsVerdict, config: TopicConfig): Ba
     message: REFUSALS[record.reason].recordMessage(record),
   }))
   if (fault !== null) {
-    const message = `the records can't be read: ${fault}`
+    const message = `failed to decode the records: ${fault}`
     if (faultIndex >= 0) recordErrors.push({ batchIndex: faultIndex, message })
     return { errorCode: ERROR_CODES.INVALID_RECORD, message, recordErrors }
   }
@@ -130,57 +132,58 @@ const REFUSALS: { readonly [Reason in RefusedRecord['reason']]: Refusal } = {
   timestamp: {
     errorCode: ERROR_CODES.INVALID_TIMESTAMP,
     batchMessage: ({ messageTimestampBeforeMaxMs: before, messageTimestampAfterMaxMs: after }) =>
-      `a timestamp is out of range: it may be at most ${before} ms old and ${after} ms ahead`,
+      `a record timestamp is out of range: it can be at most ${before} ms in the past or ${after} ms in the future`,
     recordMessage: ({ timestamp }) => `timestamp ${timestamp} is out of range`,
   },
   'no-key': {
     errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () => 'a compacted topic takes no record without a key',
+    batchMessage: () => 'records in a compacted topic must have a key',
     recordMessage: () => 'the record has no key',
   },
   'no-counter': {
     errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () => 'a topic with counter.enable takes no record whose key names no counter',
+    batchMessage: () => 'records in a topic with counter.enable must have a counter name as their key',
     recordMessage: () =>
-      'the key is no name of a counter: 1 to 200 characters, none of them a control character',
+      'the record key must be a counter name: 1 to 200 characters, with no control characters',
   },
   'no-number': {
     errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () => 'a topic with counter.enable takes no record that does not say what it adds',
+    batchMessage: () => 'records in a topic with counter.enable must specify an integer increment',
     recordMessage: () =>
-      'the header counter.incr, or the value where there is none, is no whole number of 64 bits such as +1',
+      'the counter.incr header (or the record value, if the header is absent) must be a 64-bit integer such as +1',
   },
   'no-detail': {
     errorCode: ERROR_CODES.INVALID_RECORD,
     batchMessage: () =>
-      'a topic with counter.enable takes no record whose headers counter.topk or counter.value say nothing',
+      'a record in a topic with counter.enable has an invalid counter.topk or counter.value header',
     recordMessage: () =>
-      'the header counter.topk is no text of 1 to 200 characters, or counter.value no number between -1e15 and 1e15',
+      'the counter.topk header must be 1 to 200 characters, and counter.value must be a number between -1e15 and 1e15',
   },
   'too-many-details': {
     errorCode: ERROR_CODES.INVALID_RECORD,
     batchMessage: () =>
-      `a topic with counter.enable takes no record with more than ${DETAILS_MAX} elements, items and values`,
-    recordMessage: () => `more than ${DETAILS_MAX} headers are counter.uniq, counter.topk or counter.value`,
+      `records in a topic with counter.enable can have at most ${DETAILS_MAX} counter.uniq, counter.topk and counter.value headers`,
+    recordMessage: () =>
+      `the record has more than ${DETAILS_MAX} counter.uniq, counter.topk and counter.value headers`,
   },
   'no-delivery': {
     errorCode: ERROR_CODES.INVALID_RECORD,
     batchMessage: () =>
-      'a topic with delayed.target takes a deliver-at such as 2030-01-31T08:00:00Z or in ms (not seconds) since 1970, and a deliver-after such as PT30S or 30s, up to the year 9999',
+      'invalid delivery time for a delay topic: deliver-at must be a timestamp such as 2030-01-31T08:00:00Z or Unix milliseconds (not seconds), and deliver-after a duration such as PT30S or 30s, up to the year 9999',
     recordMessage: () =>
-      'deliver-at must be ms (not seconds) since 1970 or a time such as 2030-01-31T08:00:00Z, deliver-after a length such as PT30S or 30s',
+      'deliver-at must be Unix milliseconds (not seconds) or a timestamp such as 2030-01-31T08:00:00Z, and deliver-after must be a duration such as PT30S or 30s',
   },
   'too-large-to-wait': {
     errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () =>
-      `a topic with delayed.target takes no record of more than ${WAITING_BYTES_MAX} bytes, however it is compressed`,
-    recordMessage: () => `the record has more than ${WAITING_BYTES_MAX} bytes`,
+    batchMessage: () => `records in a delay topic can be at most ${WAITING_BYTES_MAX} bytes uncompressed`,
+    recordMessage: () => `the record is larger than ${WAITING_BYTES_MAX} bytes`,
   },
   'no-schedule-id': {
     errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () => 'a topic with delayed.target takes a schedule-id of 1 to 200 bytes without slashes',
+    batchMessage: () =>
+      'the schedule-id header of a record in a delay topic must be 1 to 200 bytes with no slashes',
     recordMessage: () =>
-      'schedule-id must be a text of 1 to 200 bytes without slashes and control characters, and not . or ..',
+      'schedule-id must be 1 to 200 bytes of text with no slashes or control characters, and must not be . or ..',
   },
 }
 
@@ -194,8 +197,8 @@ function tooLargeUnpacked(config: TopicConfig): BatchRefusal {
   const { bytesMax } = unpackLimits(config)
   return tooLarge(
     config.unpacksBatches
-      ? `a batch for a topic that is compacted or fenced has at most ${LOOP_LIMITS.recordsMax} records and ${bytesMax} bytes of them`
-      : `the records come to more than ${bytesMax} bytes, or to more than ${DECOMPRESSION_LIMITS.ratioMax} times their batch`,
+      ? `a batch for a compacted topic or a topic with fence.enable is limited to ${LOOP_LIMITS.recordsMax} records and ${bytesMax} uncompressed bytes`
+      : `the batch decompresses to more than ${bytesMax} bytes, or to more than ${DECOMPRESSION_LIMITS.ratioMax} times its compressed size`,
   )
 }
 

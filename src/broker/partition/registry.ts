@@ -143,7 +143,7 @@ export class PartitionRegistry {
       const { index, log, replica } = partition
       const { self } = replica.consensus
       if (replicas.some((kept) => kept.index === index && kept.self === self)) continue
-      this.#logger.info('the replica here is not needed any more', {
+      this.#logger.info('removing a replica that is no longer assigned to this broker', {
         topic: partition.topic,
         partition: index,
       })
@@ -311,8 +311,11 @@ export class PartitionRegistry {
     for (let from = 0; from < left.length; from += OPENED_AT_ONCE) {
       const some = left.slice(from, from + OPENED_AT_ONCE)
       for (const { topic, partition, topicId } of some) {
-        this.#logger.info('a log is not needed here any more', { topic, partition })
-        assert(!this.#topicsById.has(topicId), 'what is open is not left')
+        this.#logger.info('deleting a partition log that is no longer assigned to this broker', {
+          topic,
+          partition,
+        })
+        assert(!this.#topicsById.has(topicId), 'the logs of an open topic must not be deleted as leftovers')
         this.#producers.delete(logKey(topic, partition))
       }
       await Promise.all(some.map((log) => this.#directory!.deletePartition(log)))
@@ -438,12 +441,15 @@ export class PartitionRegistry {
   async #cutDamage(log: Log): Promise<void> {
     await log.replica.cutDamage()
     if (log.cleanedEnd !== null) await this.#directory!.keepCleanedEnds()
-    this.#logger.warn('a damaged log is filled again by its leader, and does not lead before it is whole', {
-      topic: log.topic,
-      partition: log.partition,
-      wholeTo: log.endOffset,
-      missingTo: log.replica.claim?.offset,
-    })
+    this.#logger.warn(
+      'truncated a corrupt log; this replica cannot become leader until it has fetched the missing records',
+      {
+        topic: log.topic,
+        partition: log.partition,
+        intactToOffset: log.endOffset,
+        missingToOffset: log.replica.claim?.offset,
+      },
+    )
   }
 
   /** The log of this replica, if it has one. That of another one, which was here before, goes. */
@@ -452,7 +458,7 @@ export class PartitionRegistry {
     const log = directory.logs.get(logKey(topic.name, index))
     if (log === undefined || log.topicId !== topic.id) return null
     if (log.replica.id === '' || log.replica.id === self) return log
-    this.#logger.info('the replica here is another one now: its log goes', {
+    this.#logger.info('partition was reassigned to this broker as a new replica; deleting the old log', {
       topic: topic.name,
       partition: index,
     })

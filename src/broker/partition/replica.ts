@@ -209,7 +209,10 @@ export class Replica {
   append(batch: Buffer): void {
     this.#uncommitted.add(batchLastOffset(batch, 0) + 1, batch.length)
     this.#log.append(batch)
-    assert(this.#log.endOffset === batchLastOffset(batch, 0) + 1, 'the log took the batch at its end')
+    assert(
+      this.#log.endOffset === batchLastOffset(batch, 0) + 1,
+      'an appended batch must be at the end of the log',
+    )
     // Behind the append: one that rolls takes the snapshot of what was before this batch.
     if (batchProducerId(batch, 0) < 0) return
     const completed = this.#producers.append(batch, 0)

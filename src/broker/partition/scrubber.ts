@@ -136,15 +136,15 @@ export class Scrubber {
       }
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error)
-      this.#logger.error('a log cannot be checked', { path: segment.path, reason })
+      this.#logger.error('failed to check a segment for corruption', { path: segment.path, reason })
       await this.#pause(IDLE_MS)
     }
   }
 
   #found({ topic, partition }: Log, { path, position, fault, baseOffset, endOffset }: Corruption): void {
     this.corruptionCount++
-    this.#logger.error('records are damaged on the disk: whoever reads them is answered CORRUPT_MESSAGE', {
-      ...{ topic, partition, path, position, fault },
+    this.#logger.error('found corrupt records on disk; fetching them returns CORRUPT_MESSAGE', {
+      ...{ topic, partition, path, position, reason: fault },
       firstOffset: baseOffset,
       lastOffset: endOffset - 1,
     })

@@ -15,5 +15,5 @@ test('of two processes with copies of one data directory the first stays out onc
   expect(one.events).toEqual(['+2', '-2', '+2'])
   expect(copy.peers.isConnected(1)).toBe(true)
   expect(two.peers.isConnected(1)).toBe(false)
-  expect(two.lines.some((line) => line.includes('another process runs as node 2'))).toBe(true)
+  expect(two.lines.some((line) => line.includes('a newer process is running as node 2'))).toBe(true)
 })

@@ -69,7 +69,7 @@ export class Dialler {
   stop(): void {
     this.#attempt++
     this.#timer?.cancel()
-    this.#handshake?.give(new Error('given up'))
+    this.#handshake?.give(new Error('the connection attempt was canceled'))
     this.#pair?.close()
     this.#pair = null
   }
@@ -134,10 +134,10 @@ export class Dialler {
     if (nodeId !== this.#node)
       throw new PeerRefusedError(
         'another-node',
-        `node ${this.#node} was looked for at ${address}, where node ${nodeId} is`,
+        `expected node ${this.#node} at ${address}, but found node ${nodeId}`,
       )
     if (this.#pair !== null && this.#pair.other.incarnation !== incarnation)
-      throw new PeerRefusedError('outdated', `node ${nodeId} has started again meanwhile`)
+      throw new PeerRefusedError('outdated', `node ${nodeId} restarted during the connection attempt`)
     checkRelease(this.#owner.setting, other)
   }
 

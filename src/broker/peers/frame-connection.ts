@@ -60,7 +60,7 @@ export class FrameConnection implements WireReader {
   send(kind: number, control: Buffer, bytes = NO_PIECES, released: (() => void) | null = null): void {
     assert(
       !this.isClosed && control.length <= CONTROL_BYTES_MAX,
-      'a frame within its limits, and somebody there',
+      'an inter-broker frame must be within the size limit and sent on an open connection',
     )
     this.#writer.add(kind, control, bytes, released)
     this.#hasSpoken = true
@@ -92,7 +92,8 @@ export class FrameConnection implements WireReader {
     if (!this.#hasSpoken) this.send(OWN_KINDS.alive, ALIVE)
     this.#hasSpoken = false
     if (this.#isPaused) this.#silentBeats = 0
-    else if (++this.#silentBeats > SILENT_BEATS_MAX) this.giveUp(new Error('nothing was heard for 5 s'))
+    else if (++this.#silentBeats > SILENT_BEATS_MAX)
+      this.giveUp(new Error('no heartbeat from the other broker for 5 s'))
   }
 
   /** Sends a last frame, and closes when it has gone. What comes meanwhile is dropped. */
@@ -127,7 +128,7 @@ export class FrameConnection implements WireReader {
     } catch (error) {
       if (error instanceof AssertionError) throw error
       const isForeseen = error instanceof FrameError
-      this.giveUp(isForeseen ? error : new Error('a fault of this broker', { cause: error }))
+      this.giveUp(isForeseen ? error : new Error('internal error in this broker', { cause: error }))
     }
   }
 

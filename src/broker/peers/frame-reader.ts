@@ -78,13 +78,13 @@ export class FrameReader {
     if (pendingBytes < LENGTH_BYTES) return null
     const length = readInt32(memory, start)
     if (length < HEAD_BYTES - LENGTH_BYTES || length > this.#frameBytesMax - LENGTH_BYTES)
-      throw new FrameError(`a frame says that it has ${length >>> 0} bytes`)
+      throw new FrameError(`invalid inter-broker frame length: ${length >>> 0} bytes`)
     if (pendingBytes < LENGTH_BYTES + length) return null
     const end = start + LENGTH_BYTES + length
     const controlBytes = readInt32(memory, start + 5)
     const bytesStart = start + HEAD_BYTES + controlBytes
     if (controlBytes <= 0 || controlBytes > CONTROL_BYTES_MAX || bytesStart > end)
-      throw new FrameError(`a control part says that it has ${controlBytes >>> 0} bytes`)
+      throw new FrameError(`invalid inter-broker frame header length: ${controlBytes >>> 0} bytes`)
     const kind = memory[start + 4]!
     const fields = fieldsIn(memory, start + HEAD_BYTES, bytesStart)
     const bytes = bytesStart === end ? NO_BYTES : memory.subarray(bytesStart, end)
@@ -139,6 +139,6 @@ function fieldsIn(memory: Buffer, start: number, end: number): readonly unknown[
   } catch {
     fields = null
   }
-  if (!Array.isArray(fields)) throw new FrameError('a control part is no MessagePack array')
+  if (!Array.isArray(fields)) throw new FrameError('the inter-broker frame header is not a MessagePack array')
   return fields
 }

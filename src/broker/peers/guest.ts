@@ -36,7 +36,9 @@ export class GuestConnection implements FrameHandler {
   frame(frame: Frame): void {
     const { request, reply, failure } = OWN_KINDS
     if (frame.kind !== request && frame.kind !== reply && frame.kind !== failure)
-      throw new FrameError(`a frame of kind ${frame.kind} from a guest`)
+      throw new FrameError(
+        `unexpected frame type ${frame.kind} from a broker that is not connected as a cluster member`,
+      )
     this.requests.take(frame)
   }
 
@@ -75,7 +77,7 @@ export async function requestAsGuest(setting: PeerSetting, request: GuestRequest
   const leftMs = (): number => Math.max(1, endMs - environment.monotonicMs())
   const address = `${host}:${port}`
   const wire = await network.connect(host, port, timeoutMs).catch((error: Error) => {
-    throw new PeerRequestError('unreachable', `nobody is reached at ${address}: ${error.message}`)
+    throw new PeerRequestError('unreachable', `cannot connect to a broker at ${address}: ${error.message}`)
   })
   return new Promise((resolve, reject) => {
     const handshake = new Handshake(wire, {
@@ -98,7 +100,9 @@ export async function requestAsGuest(setting: PeerSetting, request: GuestRequest
       },
     })
     const timer = environment.setTimer(leftMs(), () =>
-      handshake.give(new PeerRequestError('timed-out', `no broker has answered at ${address} in time`)),
+      handshake.give(
+        new PeerRequestError('timed-out', `timed out waiting for a broker at ${address} to respond`),
+      ),
     )
   })
 }

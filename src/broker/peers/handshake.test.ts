@@ -23,7 +23,7 @@ describe('two processes do not become a pair, and both say why,', () => {
     const one = await rig.start(1)
     const two = await rig.start(2, { clusterId: 'prairie' })
     await meeting(rig, one, two)
-    expectRefused(one, two, 'node 2 is in the cluster prairie, and node 1 in the cluster meadow')
+    expectRefused(one, two, 'node 2 belongs to cluster prairie, but node 1 belongs to cluster meadow')
   })
 
   test.each<[string | null, string | null]>([
@@ -35,7 +35,7 @@ describe('two processes do not become a pair, and both say why,', () => {
     const one = await rig.start(1, { secret: first })
     const two = await rig.start(2, { secret: second })
     await meeting(rig, one, two)
-    expectRefused(one, two, 'do not have the same secret')
+    expectRefused(one, two, 'peer.secret differs')
   })
 
   test('when another data directory is connected under the same number', async () => {
@@ -43,7 +43,7 @@ describe('two processes do not become a pair, and both say why,', () => {
     const [one, two] = await rig.pair()
     const other = await rig.start(2, { host: 'elsewhere' })
     await meeting(rig, one, other)
-    const sentence = 'two data directories say that they are node 2'
+    const sentence = 'two brokers use node id 2'
     expect(one.lines.join('\n')).toContain(sentence)
     expect(other.lines.join('\n')).toContain(sentence)
     expect([one.events, two.events, other.events]).toEqual([['+2'], ['+1'], []])
@@ -54,7 +54,7 @@ describe('two processes do not become a pair, and both say why,', () => {
     const one = await rig.start(2, { host: 'b1' })
     const two = await rig.start(2)
     await meeting(rig, one, two)
-    expectRefused(one, two, 'two data directories say that they are node 2')
+    expectRefused(one, two, 'two brokers use node id 2')
   })
 
   test('when an address leads a broker to itself', async () => {
@@ -62,7 +62,7 @@ describe('two processes do not become a pair, and both say why,', () => {
     const two = await rig.start(2)
     two.peers.meet(1, two.host, PEER_PORT)
     await rig.pass(20)
-    expectRefused(two, two, 'node 2 has connected to itself')
+    expectRefused(two, two, 'node 2 connected to itself')
   })
 
   test('when another node is at the address', async () => {
@@ -71,7 +71,7 @@ describe('two processes do not become a pair, and both say why,', () => {
     const three = await rig.start(3)
     three.peers.meet(2, one.host, PEER_PORT)
     await rig.pass(20)
-    expectRefused(one, three, 'node 2 was looked for at b1:9093, where node 1 is')
+    expectRefused(one, three, 'expected node 2 at b1:9093, but found node 1')
   })
 
   test('when one of them is no member yet', async () => {
@@ -79,7 +79,7 @@ describe('two processes do not become a pair, and both say why,', () => {
     const one = await rig.start(null, { host: 'b1', clusterId: null })
     const two = await rig.start(2)
     await meeting(rig, one, two)
-    expectRefused(one, two, 'is no member of a cluster yet')
+    expectRefused(one, two, 'has not joined a cluster yet')
   })
 })
 
@@ -154,7 +154,7 @@ test('two connections are a pair when they were made for one: another one begins
   expect(visitors.map(({ isClosed }) => isClosed)).toEqual([true, false])
   await connect('control', 2)
   expect(visitors.map(({ isClosed }) => isClosed)).toEqual([true, false, true])
-  expect(one.lines.join()).toContain('node 2 has connected again meanwhile')
+  expect(one.lines.join()).toContain('node 2 has already opened a newer connection')
   await connect('control', 3)
   visitors[3]!.say(frame(4, []))
   await rig.pass(5)
@@ -169,33 +169,33 @@ describe('a stranger', () => {
   }
 
   test.each<[string, Buffer, string]>([
-    ['speaks HTTP', Buffer.from('GET / HTTP/1.1\r\n\r\n'), 'a frame says that it has 1195725856 bytes'],
+    [
+      'speaks HTTP',
+      Buffer.from('GET / HTTP/1.1\r\n\r\n'),
+      'invalid inter-broker frame length: 1195725856 bytes',
+    ],
     [
       'begins a large frame',
       Buffer.from([0, 0, 32, 0, 1, 0, 0, 0, 9]),
-      'a frame says that it has 8192 bytes',
+      'invalid inter-broker frame length: 8192 bytes',
     ],
-    ['sends an empty frame', Buffer.alloc(10), 'a frame says that it has 0 bytes'],
+    ['sends an empty frame', Buffer.alloc(10), 'invalid inter-broker frame length: 0 bytes'],
     [
       'has a control part longer than its frame',
       Buffer.from([0, 0, 0, 6, 1, 0, 0, 0, 9, 1]),
-      'a control part says',
+      'invalid inter-broker frame header length',
     ],
     [
       'sends no MessagePack',
       Buffer.from([0, 0, 0, 6, 1, 0, 0, 0, 1, 0xc1]),
-      'a control part is no MessagePack array',
+      'the inter-broker frame header is not a MessagePack array',
     ],
-    [
-      'says a HELLO that is none',
-      frame(1, ['millrace-peer', Buffer.from('?')]),
-      'something else than a broker',
-    ],
-    ['asks before it has said HELLO', frame(6, [1, 'join', null]), 'something else than a broker'],
+    ['says a HELLO that is none', frame(1, ['millrace-peer', Buffer.from('?')]), 'is not a Millrace broker'],
+    ['asks before it has said HELLO', frame(6, [1, 'join', null]), 'is not a Millrace broker'],
     [
       'is of a release that is too far away',
       frame(1, ['millrace-peer', packr.pack([7, 9, 'whatever comes then'])]),
-      'two brokers have no version of their protocol in common (7 to 9, and 1 to 1)',
+      'no common inter-broker protocol version (the other broker supports 7 to 9, this broker 1 to 1)',
     ],
   ])('is shown out when it %s', async (_what, bytes, reason) => {
     const [rig, one, visitor] = await stranger()
@@ -214,7 +214,7 @@ describe('a stranger', () => {
     expect(visitor.isClosed).toBe(false)
     await rig.pass(200)
     expect(visitor.isClosed).toBe(true)
-    expect(one.lines.join()).toContain('no broker has introduced itself within 5 s')
+    expect(one.lines.join()).toContain('handshake did not complete within 5 s')
   })
 
   test('gets no proof of the secret before it has given one, and none by sending back what it got', async () => {
@@ -228,7 +228,7 @@ describe('a stranger', () => {
     visitor.say(frame(2, [Buffer.alloc(32)]))
     await rig.pass(10)
     expect(visitor.isClosed).toBe(true)
-    expect(one.lines.join()).toContain('do not have the same secret')
+    expect(one.lines.join()).toContain('peer.secret differs')
     expect(one.events).toEqual([])
   })
 

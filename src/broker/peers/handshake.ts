@@ -55,7 +55,7 @@ export class Handshake implements FrameHandler {
     this.#connection = new FrameConnection(wire, environment, this, HELLO_BYTES_MAX)
     this.remoteAddress = this.#connection.remoteAddress
     this.#timer = environment.setTimer(HANDSHAKE_MS_MAX, () =>
-      this.give(new Error(`no broker has introduced itself within ${HANDSHAKE_MS_MAX / 1000} s`)),
+      this.give(new Error(`the inter-broker handshake did not complete within ${HANDSHAKE_MS_MAX / 1000} s`)),
     )
     if (purpose !== null) this.#greet(purpose)
   }
@@ -75,7 +75,7 @@ export class Handshake implements FrameHandler {
       else
         throw new PeerRefusedError(
           'not-a-peer',
-          'the port for brokers was called by something else than a broker',
+          'the other side of the inter-broker connection is not a Millrace broker',
         )
     } catch (error) {
       if (!(error instanceof PeerRefusedError)) throw error
@@ -89,7 +89,9 @@ export class Handshake implements FrameHandler {
 
   closed(error: Error | null): void {
     this.#timer.cancel()
-    this.#options.failed(error ?? new Error('the other side has closed the connection'))
+    this.#options.failed(
+      error ?? new Error('the other side closed the connection during the inter-broker handshake'),
+    )
   }
 
   #greeted(fields: readonly unknown[]): void {
@@ -114,7 +116,7 @@ export class Handshake implements FrameHandler {
     if (!isProof(this.#proofOf(this.#side === 'connector' ? 'acceptor' : 'connector'), proof))
       throw new PeerRefusedError(
         'wrong-secret',
-        `${describe(own)} and ${describe(other)} do not have the same secret, or only one of them has one`,
+        `peer.secret differs between ${describe(own)} and ${describe(other)}, or is set on only one of them`,
       )
     if (this.#side === 'acceptor') {
       judge(other)

@@ -71,10 +71,10 @@ export function helloOf(fields: readonly unknown[]): { readonly hello: Hello; re
   const [versionMin, versionMax] = said
   if (!isWhole(versionMin, 0) || !isWhole(versionMax, 0)) throw stranger()
   if (versionMin > VERSION_MAX || versionMax < VERSION_MIN) {
-    const versions = `${versionMin} to ${versionMax}, and ${VERSION_MIN} to ${VERSION_MAX}`
+    const versions = `the other broker supports ${versionMin} to ${versionMax}, this broker ${VERSION_MIN} to ${VERSION_MAX}`
     throw new PeerRefusedError(
       'no-common-version',
-      `two brokers have no version of their protocol in common (${versions}): their releases are too far apart`,
+      `no common inter-broker protocol version (${versions}): upgrade the older broker`,
     )
   }
   return { hello: helloIn(said.slice(2)), bytes }
@@ -103,7 +103,10 @@ function helloIn(said: readonly unknown[]): Hello {
 }
 
 function stranger(): PeerRefusedError {
-  return new PeerRefusedError('not-a-peer', 'the port for brokers was called by something else than a broker')
+  return new PeerRefusedError(
+    'not-a-peer',
+    'the other side of the inter-broker connection is not a Millrace broker',
+  )
 }
 
 function isFeatures(value: unknown): value is readonly string[] {
@@ -112,9 +115,7 @@ function isFeatures(value: unknown): value is readonly string[] {
 
 /** A process in a sentence. */
 export function describe({ nodeId, directoryId }: PeerIdentity): string {
-  return nodeId === null
-    ? `the broker without a number (directory ${uuidToString(directoryId)})`
-    : `node ${nodeId}`
+  return nodeId === null ? `a new broker (directory id ${uuidToString(directoryId)})` : `node ${nodeId}`
 }
 
 /** Throws a PeerRefusedError where `own` and `other` cannot be brokers of one cluster, whatever others say. */
@@ -122,18 +123,18 @@ export function checkHello(own: PeerIdentity, other: Hello): void {
   if (own.incarnation === other.incarnation)
     throw new PeerRefusedError(
       'connected-to-itself',
-      `${describe(own)} has connected to itself: an address of another broker leads to its own`,
+      `${describe(own)} connected to itself: the address configured for another broker points to this one`,
     )
   const { clusterId } = own
   if (clusterId !== null && other.clusterId !== null && clusterId !== other.clusterId)
     throw new PeerRefusedError(
       'wrong-cluster',
-      `${describe(other)} is in the cluster ${other.clusterId}, and ${describe(own)} in the cluster ${clusterId}`,
+      `${describe(other)} belongs to cluster ${other.clusterId}, but ${describe(own)} belongs to cluster ${clusterId}`,
     )
   if (other.channel === 'guest') return
   for (const side of [own, other])
     if (side.nodeId === null || side.clusterId === null)
-      throw new PeerRefusedError('not-a-member', `${describe(side)} is no member of a cluster yet`)
+      throw new PeerRefusedError('not-a-member', `${describe(side)} has not joined a cluster yet`)
   if (own.nodeId === other.nodeId) throw nodeTaken(own, other)
 }
 
@@ -143,7 +144,11 @@ export function checkRelease(
   other: PeerIdentity,
 ): void {
   const fault = featuresFault?.(other.features) ?? null
-  if (fault !== null) throw new PeerRefusedError('release-too-old', `${describe(other)} is too old: ${fault}`)
+  if (fault !== null)
+    throw new PeerRefusedError(
+      'release-too-old',
+      `${describe(other)} runs a release that is too old: ${fault}`,
+    )
 }
 
 /** The refusal of `other`, whose number belongs to `holder`. */
@@ -151,9 +156,9 @@ export function nodeTaken(
   holder: Pick<PeerIdentity, 'nodeId' | 'directoryId'>,
   other: PeerIdentity,
 ): PeerRefusedError {
-  const directories = `${uuidToString(holder.directoryId)}, and now ${uuidToString(other.directoryId)}`
+  const directories = `${uuidToString(holder.directoryId)} and ${uuidToString(other.directoryId)}`
   return new PeerRefusedError(
     'node-taken',
-    `two data directories say that they are node ${holder.nodeId}: ${directories}. One of the brokers needs another node.id`,
+    `two brokers use node id ${holder.nodeId} (directory ids ${directories}): give one of them a different node.id`,
   )
 }

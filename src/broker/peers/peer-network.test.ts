@@ -226,7 +226,9 @@ test('a broker that is not there is told of once', async () => {
   const two = await rig.start(2)
   two.peers.meet(1, 'b1', PEER_PORT)
   await rig.pass(30_000)
-  expect(two.lines).toEqual(['INFO a broker is not reached node=1 address=b1:9093 reason=ECONNREFUSED'])
+  expect(two.lines).toEqual([
+    'INFO failed to connect to another broker node=1 address=b1:9093 reason=ECONNREFUSED',
+  ])
 })
 
 describe('a peer that does not read', () => {

@@ -75,7 +75,7 @@ export class PeerNetwork {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#table.close()
-    for (const newcomer of [...this.#newcomers]) newcomer.give(new Error('the broker stops'))
+    for (const newcomer of [...this.#newcomers]) newcomer.give(new Error('the broker is shutting down'))
     for (const guest of [...this.#guests]) guest.close()
     await this.#server?.close()
   }
@@ -87,7 +87,7 @@ export class PeerNetwork {
 
   /** Stays connected to `node` until `forget`, as far as that is possible. Where its address is new, it is looked for there. */
   meet(node: number, host: string, port: number): void {
-    assert(!this.#isClosed, 'a broker that runs meets others')
+    assert(!this.#isClosed, 'a stopped broker must not connect to other brokers')
     this.#table.meet(node, host, port)
   }
 
@@ -128,7 +128,10 @@ export class PeerNetwork {
     bytes: readonly Buffer[] = NO_PIECES,
     released: (() => void) | null = null,
   ): boolean {
-    assert(kind >= FIRST_FREE_KIND && kind < 256, 'a kind that is free')
+    assert(
+      kind >= FIRST_FREE_KIND && kind < 256,
+      'an inter-broker frame type must be in the unreserved range',
+    )
     return this.#table.pairOf(node)?.send(channel, kind, fields, bytes, released) ?? false
   }
 
@@ -169,7 +172,7 @@ export class PeerNetwork {
     }
     for (const oldest of this.#newcomers) {
       if (this.#newcomers.size < STRANGERS_MAX) break
-      oldest.give(new Error('too many others have not said who they are either'))
+      oldest.give(new Error('too many inter-broker connections are waiting to complete their handshake'))
     }
     const newcomer = new Handshake(wire, {
       environment,
@@ -197,7 +200,10 @@ export class PeerNetwork {
     const { channel } = other
     if (channel === 'guest') {
       if (this.#guests.size < STRANGERS_MAX) return
-      throw new PeerRefusedError('too-many-guests', 'a broker has too many guests; try it again later')
+      throw new PeerRefusedError(
+        'too-many-guests',
+        'the broker has too many connections from brokers that are joining; try again later',
+      )
     }
     this.#table.judge(other)
   }
@@ -213,13 +219,13 @@ export class PeerNetwork {
     const guest = new GuestConnection(connection, environment, handlers, (error) => {
       this.#guests.delete(guest)
       const fields = { address: connection.remoteAddress }
-      if (error !== null) tellEnd(this.#log, 'the connection of a guest is lost', fields, error)
+      if (error !== null) tellEnd(this.#log, 'lost a temporary connection from another broker', fields, error)
     })
     this.#guests.add(guest)
   }
 
   readonly #faulted = (request: string, error: unknown): void => {
-    this.#log.log('error', 'a fault of the broker in answer to another one', {
+    this.#log.log('error', 'internal error while handling a request from another broker', {
       request,
       ...faultFields(error),
     })

@@ -142,10 +142,13 @@ export class PeerPair {
   #take(channel: PairChannel, frame: Frame): void {
     const { kind } = frame
     if (kind === OWN_KINDS.open && this.#all().length === 2) this.#opened()
-    else if (!this.isOpen) throw new FrameError(`a frame of kind ${kind} before both connections were there`)
+    else if (!this.isOpen)
+      throw new FrameError(
+        `received an inter-broker frame of type ${kind} before both connections were established`,
+      )
     else if (kind >= FIRST_FREE_KIND) this.#owner.frame(this, frame)
     else if (channel === 'control' && kind >= OWN_KINDS.request) this.#requests!.take(frame)
-    else throw new FrameError(`a frame of kind ${kind}, which is none`)
+    else throw new FrameError(`unknown inter-broker frame type ${kind}`)
   }
 
   #opened(): void {

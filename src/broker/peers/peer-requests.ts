@@ -119,14 +119,27 @@ export class PeerRequests implements AskingConnection {
     const connection = this.#connection
     if (connection.isClosed) return Promise.reject(unreachable(name))
     if (this.#questions.size >= OUTSTANDING_MAX || connection.bufferedBytes >= ASKING_BYTES_MAX)
-      return Promise.reject(new PeerRequestError('overloaded', `too much is outstanding to ask for ${name}`))
+      return Promise.reject(
+        new PeerRequestError(
+          'overloaded',
+          `cannot send the ${name} request: too many inter-broker requests are in flight`,
+        ),
+      )
     const id = ++this.#lastId
     const packed = packr.pack(body)
     if (packed.length > this.#bodyBytesMax)
-      return Promise.reject(new PeerRequestError('too-large', `a request for ${name} has too many bytes`))
+      return Promise.reject(
+        new PeerRequestError('too-large', `the inter-broker ${name} request is too large`),
+      )
     return new Promise((resolve, reject) => {
       const timer = this.#environment.setTimer(timeoutMs, () =>
-        this.#fail(id, new PeerRequestError('timed-out', `no answer to ${name} within ${timeoutMs} ms`)),
+        this.#fail(
+          id,
+          new PeerRequestError(
+            'timed-out',
+            `the inter-broker ${name} request timed out after ${timeoutMs} ms`,
+          ),
+        ),
       )
       this.#questions.set(id, { name, timer, resolve, reject })
       connection.send(OWN_KINDS.request, packr.pack([id, name]), [packed])
@@ -136,9 +149,9 @@ export class PeerRequests implements AskingConnection {
   /** Takes a frame of the kinds request, reply and failure. */
   take({ kind, fields, bytes }: Frame): void {
     const [id, second, third] = fields
-    if (!isWhole(id, 1)) throw new FrameError('a request or answer without a number')
+    if (!isWhole(id, 1)) throw new FrameError('an inter-broker request or response has no id')
     if (kind === OWN_KINDS.request) {
-      if (!isText(second, NAME_LENGTH_MAX)) throw new FrameError('a request without a name')
+      if (!isText(second, NAME_LENGTH_MAX)) throw new FrameError('an inter-broker request has no name')
       void this.#serve(id, second, bodyIn(bytes))
     } else if (kind === OWN_KINDS.reply) {
       const question = this.#end(id)
@@ -149,7 +162,13 @@ export class PeerRequests implements AskingConnection {
   /** The connection is gone: whoever waits for an answer, or works for one, hears it at once. */
   close(): void {
     for (const [id, { name }] of this.#questions)
-      this.#fail(id, new PeerRequestError('lost', `the connection was lost before ${name} was answered`))
+      this.#fail(
+        id,
+        new PeerRequestError(
+          'lost',
+          `the connection was lost before the response to the inter-broker ${name} request arrived`,
+        ),
+      )
     const callbacks = [...this.#onClose]
     this.#onClose.clear()
     for (const callback of callbacks) callback()
@@ -163,23 +182,28 @@ export class PeerRequests implements AskingConnection {
   async #serve(id: number, name: string, body: unknown): Promise<void> {
     const served = this.#handlers.byName.get(name)
     if (this.#servedCount >= OUTSTANDING_MAX)
-      this.#refuse(id, 'overloaded', `over ${OUTSTANDING_MAX} requests at a time`)
-    else if (served === undefined) this.#refuse(id, 'unknown-request', `nobody here answers ${name}`)
+      this.#refuse(id, 'overloaded', `more than ${OUTSTANDING_MAX} inter-broker requests are in flight`)
+    else if (served === undefined)
+      this.#refuse(id, 'unknown-request', `unsupported inter-broker request ${name}`)
     else if (!served.shape(body))
-      this.#refuse(id, 'invalid-request', `a request for ${name} is not what this release takes for one`)
+      this.#refuse(
+        id,
+        'invalid-request',
+        `the inter-broker ${name} request is malformed or comes from an incompatible release`,
+      )
     else {
       this.#servedCount++
       try {
         const answer = packr.pack(await served.handler(body, this.#from, this))
         if (answer.length > this.#bodyBytesMax)
-          this.#refuse(id, 'too-large', `the answer to ${name} has too many bytes`)
+          this.#refuse(id, 'too-large', `the response to the inter-broker ${name} request is too large`)
         else this.#answer(OWN_KINDS.reply, packr.pack([id]), answer)
       } catch (error) {
         if (error instanceof AssertionError) throw error
         if (error instanceof RequestRefusal) this.#refuse(id, error.refusal, error.message)
         else {
           this.#handlers.faulted(name, error)
-          this.#refuse(id, 'fault', `${name} has failed by a fault of the other broker`)
+          this.#refuse(id, 'fault', `the ${name} request failed with an internal error on the other broker`)
         }
       }
       this.#servedCount--
@@ -194,7 +218,7 @@ export class PeerRequests implements AskingConnection {
     const connection = this.#connection
     if (connection.isClosed) return
     if (connection.bufferedBytes > UNREAD_BYTES_MAX)
-      connection.giveUp(new Error('a broker asks and does not read the answers'))
+      connection.giveUp(new Error('the other broker keeps sending requests without reading the responses'))
     else connection.send(kind, control, body === null ? undefined : [body])
   }
 
@@ -216,12 +240,15 @@ function bodyIn(bytes: Buffer): unknown {
   try {
     return packr.unpack(bytes)
   } catch {
-    throw new FrameError('a request or answer whose body is none')
+    throw new FrameError('an inter-broker request or response has a malformed body')
   }
 }
 
 export function unreachable(name: string): PeerRequestError {
-  return new PeerRequestError('unreachable', `there is no connection to ask for ${name}`)
+  return new PeerRequestError(
+    'unreachable',
+    `cannot send the ${name} request: not connected to the other broker`,
+  )
 }
 
 function failureOf(refusal: unknown, message: unknown): PeerRequestError {

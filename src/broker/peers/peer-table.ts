@@ -82,14 +82,17 @@ export class PeerTable implements PairOwner {
 
   /** This broker has another identity now. */
   join(clusterId: string, nodeId: number): void {
-    assert(this.#peers.size === 0, 'who has met others keeps its number')
+    assert(this.#peers.size === 0, 'the node id must not change after connecting to other brokers')
     this.setting = { ...this.setting, identity: { ...this.setting.identity, clusterId, nodeId } }
   }
 
   /** See PeerNetwork.meet. */
   meet(node: number, host: string, port: number): void {
     const { nodeId } = this.setting.identity
-    assert(nodeId !== null && nodeId !== node, 'a member meets others')
+    assert(
+      nodeId !== null && nodeId !== node,
+      'a broker must have a node id, different from that of the broker it connects to',
+    )
     this.#removed.delete(node)
     const peer = this.#peerOf(node)
     if (nodeId < node) return
@@ -151,19 +154,22 @@ export class PeerTable implements PairOwner {
     if (this.#removed.has(nodeId!))
       throw new PeerRefusedError('removed', `node ${nodeId} was removed from the cluster`)
     if (nodeId! < own!)
-      throw new PeerRefusedError('wrong-direction', `node ${nodeId} is to wait until node ${own} connects`)
+      throw new PeerRefusedError(
+        'wrong-direction',
+        `node ${nodeId} must wait for node ${own} to open the connection`,
+      )
     checkRelease(this.setting, other)
     const peer = this.#peers.get(nodeId!)
     if (peer?.incarnations.slice(0, -1).includes(incarnation))
       throw new PeerRefusedError(
         'outdated',
-        `another process runs as node ${nodeId} by now, with the same data directory or a copy of it: end one of them`,
+        `a newer process is running as node ${nodeId}, with the same data directory or a copy of it: stop one of the two processes`,
       )
     const before = peer?.pair?.other
     if (before === undefined) return
     if (before.directoryId !== other.directoryId) throw nodeTaken(before, other)
     if (before.incarnation === incarnation && link < before.link)
-      throw new PeerRefusedError('outdated', `node ${nodeId} has connected again meanwhile`)
+      throw new PeerRefusedError('outdated', `node ${nodeId} has already opened a newer connection`)
   }
 
   /** Takes a connection that another broker has made. */
@@ -187,7 +193,7 @@ export class PeerTable implements PairOwner {
   missed(node: number, address: string, error: Error): void {
     this.failed(error)
     const level = error instanceof PeerRefusedError ? 'warn' : 'info'
-    this.#log.log(level, 'a broker is not reached', { node, address, reason: error.message })
+    this.#log.log(level, 'failed to connect to another broker', { node, address, reason: error.message })
   }
 
   opened(pair: PeerPair): void {
@@ -195,7 +201,7 @@ export class PeerTable implements PairOwner {
     const peer = this.#peers.get(node)!
     peer.isConnected = true
     this.#beatTimer ??= this.environment.setTimer(BEAT_MS, this.#beat)
-    this.#log.log('info', 'connected to a broker', { node })
+    this.#log.log('info', 'connected to another broker', { node })
     this.#listener.connected(node, other)
   }
 
@@ -214,8 +220,8 @@ export class PeerTable implements PairOwner {
     peer.dialler?.lost()
     const fields = { node, address: pair.remoteAddress }
     if (error?.cause === undefined && this.#listener.isLeaving?.(node) === true)
-      this.#log.log('info', 'a broker has stopped', fields)
-    else tellEnd(this.#log, 'the connection to a broker is lost', fields, error)
+      this.#log.log('info', 'another broker shut down', fields)
+    else tellEnd(this.#log, 'lost the connection to another broker', fields, error)
     this.#lost(node, peer)
   }
 

@@ -35,7 +35,7 @@ export class RefusedConnections {
     }
     if (this.#told.size >= KNOWN_MAX) this.#told.clear()
     this.#told.set(key, { sinceMs: nowMs, times: 0 })
-    const times = told === undefined || told.times === 0 ? {} : { timesSince: told.times }
-    this.#log.log('warn', 'a connection to the port for brokers is refused', { address, reason, ...times })
+    const times = told === undefined || told.times === 0 ? {} : { repeats: told.times }
+    this.#log.log('warn', 'rejected a connection to the inter-broker listener', { address, reason, ...times })
   }
 }

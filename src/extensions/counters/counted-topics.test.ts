@@ -75,7 +75,7 @@ it('a record that is no increment is refused, with all of its batch, and the ans
     expect(answer).toMatchObject({ errorCode: ERROR_CODES.INVALID_RECORD, baseOffset: -1 })
     expect(answer.errorMessage).toContain('counter.enable')
     expect(answer.recordErrors.map(({ batchIndex }) => batchIndex)).toEqual([1, 2])
-    expect(answer.recordErrors[0]!.batchIndexErrorMessage).toContain('no whole number of 64 bits')
+    expect(answer.recordErrors[0]!.batchIndexErrorMessage).toContain('must be a 64-bit integer')
   }
 })
 

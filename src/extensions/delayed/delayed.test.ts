@@ -59,7 +59,7 @@ it('records whose headers say no time keep their batch out, and the answer says 
   const bad = { headers: { 'deliver-at': 'soon' } }
   const answer = await rig.write('orders.delay', [value('good'), { ...value('bad'), ...bad }])
   expect(answer).toMatchObject({ errorCode: ERROR_CODES.INVALID_RECORD, baseOffset: -1 })
-  expect(answer.errorMessage).toContain('a deliver-after such as PT30S')
+  expect(answer.errorMessage).toContain('deliver-after a duration such as PT30S')
   expect(answer.recordErrors).toMatchObject([{ batchIndex: 1 }])
   expect(answer.recordErrors[0]!.batchIndexErrorMessage).toContain('deliver-at must be')
   expect(await rig.valuesOf('orders')).toEqual([])
@@ -294,7 +294,7 @@ it('a waiting room can not become compacted, nor a compacted topic a waiting roo
     'compacted delayed.target=orders',
   ]) {
     const { exitCode, notes } = await rig.done(sayTo(rig.broker.port, `config set topic ${change}`))
-    expect([exitCode, notes.join()]).toEqual([1, expect.stringContaining('does not go with')])
+    expect([exitCode, notes.join()]).toEqual([1, expect.stringContaining('cannot be combined with')])
   }
 })
 

@@ -158,7 +158,7 @@ it('refuses what a user has no right to, whether or not it is there', async () =
   expect(response.status).toBe(403)
   expect(await response.json()).toMatchObject({
     type: 'urn:millrace:problem:permission-denied',
-    detail: "ann lacks the right 'read' on the topic bills",
+    detail: "ann does not have the 'read' permission on topic bills",
     operation: 'read',
     resource_type: 'topic',
     resource: 'bills',

@@ -58,7 +58,7 @@ it('what a client sends behind its password waits until that was looked at', asy
     '+OK',
     '$3',
     'web',
-    "-NOPERM ann lacks the right 'read' on the counter shop",
+    "-NOPERM ann does not have the 'read' permission on counter shop",
     '+OK',
     '+RESET',
     NOAUTH,

@@ -99,6 +99,6 @@ it('where users say who they are, each asks about what it may', async () => {
     expect(await ask(edge, wrong)).toMatchObject({ code: status.UNAUTHENTICATED })
   expect(await ask(Buffer.from('shop'), 'Bearer token-ann')).toMatchObject({
     code: status.PERMISSION_DENIED,
-    details: "ann lacks the right 'write' on the limit shop",
+    details: "ann does not have the 'write' permission on limit shop",
   })
 })

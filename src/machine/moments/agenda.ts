@@ -82,7 +82,10 @@ export class MomentAgenda implements OpenAgenda {
   }
 
   add(dueMs: number, id: number): void {
-    assert(Number.isSafeInteger(id) && !Number.isNaN(dueMs), 'a moment is a time and a safe integer')
+    assert(
+      Number.isSafeInteger(id) && !Number.isNaN(dueMs),
+      'a timer must have a valid due time and a safe integer id',
+    )
     if (this.#isClosed) return
     const wholeMs = Math.min(DUE_MS_MAX, Math.max(0, Math.ceil(dueMs)))
     const wheel = this.#wheelFor(wholeMs)

@@ -63,7 +63,7 @@ it('a clock that is set back is told of once, and one that is put right by littl
   expect(lines).toEqual([])
   environment.stepMs -= 3 * HOUR_MS
   environment.advance(120_000)
-  expect(lines).toEqual([expect.stringMatching(/set back.*byMs=10830000/)])
+  expect(lines).toEqual([expect.stringMatching(/jumped backward.*byMs=10830000/)])
 })
 
 /** Has what was begun with blocks done, the clock standing still. */

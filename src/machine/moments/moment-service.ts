@@ -44,7 +44,7 @@ export class MomentService {
       environment,
       blocks,
       onSooner: () => this.#setLater(),
-      onLost: () => logger.warn('far moments are lost from the disk: their machine adds them again'),
+      onLost: () => logger.warn('failed to read timers from disk; rebuilding them'),
       onClose: () => this.#agendas.delete(agenda),
     })
     this.#agendas.add(agenda)
@@ -87,7 +87,9 @@ export class MomentService {
       monotonicMs: environment.monotonicMs(),
     })
     if (step !== null)
-      logger.warn('the clock was set back: what is due by it comes later', { byMs: Math.round(step.byMs) })
+      logger.warn('the system clock jumped backward; scheduled work will run later', {
+        byMs: Math.round(step.byMs),
+      })
   }
 
   #waitMs(): number {

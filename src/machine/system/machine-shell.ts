@@ -424,7 +424,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
     if (this.#thing === null || byteLength <= this.#batchBytesMax - endBytes) return
     this.#about(this.#thing, () => {
       throw new RangeError(
-        `${byteLength} bytes have come of one thing, where a batch has ${this.#batchBytesMax}`,
+        `one input produced ${byteLength} bytes of state changes, more than the batch limit of ${this.#batchBytesMax} bytes`,
       )
     })
   }

@@ -89,7 +89,7 @@ export function shellCodec<Event>(codec: EventCodec<Event>): EventCodec<ShellEve
         const event = codec.decode(key, value, headers)
         return event === null ? null : { own: null, event }
       }
-      if (value === null) throw new RangeError('a record of the shell without a value')
+      if (value === null) throw new RangeError("a service's internal record has no value")
       const own = eventOf(packr.unpack(value) as unknown[])
       return own === null ? null : { own, event: null }
     },

@@ -36,9 +36,9 @@ export class PoisonPills {
     const count = (this.#throws.get(keyOf(thing)) ?? 0) + 1
     this.#throws.set(keyOf(thing), count)
     if (count !== THROWS_MAX) return
-    const fields = { machine: this.#partition, ...fieldsOf(thing) }
+    const fields = { servicePartition: this.#partition, ...fieldsOf(thing) }
     this.#logger.error(
-      'a machine throws at the same thing again: it is left alone until the next start',
+      'a service failed repeatedly on the same input; skipping that input until the broker restarts',
       fields,
     )
   }
@@ -60,7 +60,7 @@ function keyOf(thing: Thing): string {
 
 function fieldsOf(thing: Thing): LogFields {
   if (typeof thing === 'string') return { timer: thing }
-  if ('moment' in thing) return { moment: thing.moment }
+  if ('moment' in thing) return { timerId: thing.moment }
   if ('offset' in thing) return { ...partitionFields(thing.source), offset: thing.offset }
   return { ...partitionFields(thing.target), sequence: thing.sequence }
 }

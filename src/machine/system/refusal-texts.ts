@@ -7,9 +7,9 @@ export function refusalTexts(
   overloaded: string,
 ): Readonly<Record<Refused['refused'], string>> {
   return {
-    loading: `the ${things} are being loaded`,
-    'not-leader': `the ${things} have no leader at the moment`,
-    unavailable: `the ${things} cannot be reached at the moment`,
+    loading: `the broker is still loading ${things}`,
+    'not-leader': `the partition that stores ${things} has no leader right now`,
+    unavailable: `the partition that stores ${things} is temporarily unavailable`,
     overloaded,
   }
 }
@@ -24,7 +24,7 @@ export function respRefusals(
   return {
     loading: respError(`LOADING ${texts.loading}: try again`),
     overloaded: respError(`BUSY ${texts.overloaded}: try again`),
-    'not-leader': respError(`ERR ${texts['not-leader']}: it may have been ${done}`),
-    unavailable: respError(`ERR ${texts.unavailable}: it may have been ${done}`),
+    'not-leader': respError(`ERR ${texts['not-leader']}: the command may or may not have been ${done}`),
+    unavailable: respError(`ERR ${texts.unavailable}: the command may or may not have been ${done}`),
   }
 }

@@ -154,7 +154,11 @@ export class SourceReader {
     if (this.#isClosed || fault.reason === this.#toldReason) return
     this.#toldReason = fault.reason
     const { topicId, partition } = this.#source.id
-    this.#logger.error('a source cannot be read', { topicId: uuidToString(topicId), partition, ...fault })
+    this.#logger.error('a service failed to read its source partition', {
+      topicId: uuidToString(topicId),
+      partition,
+      ...fault,
+    })
   }
 
   /** Reads and hands out what the taker needs that is furthest behind. False: there is nothing to do now. */

@@ -79,12 +79,12 @@ export class ScramClient {
     const serverText = message.toString()
     const { password, nonce } = this.#login
     const server = readServerFirst(message)
-    if (server === null) throw new ScramError('the server does not answer as SCRAM asks for')
+    if (server === null) throw new ScramError("the server's SCRAM response is malformed")
     if (!server.nonce.startsWith(nonce) || server.nonce.length === nonce.length)
-      throw new ScramError('the server answers with a nonce that is not of this login')
+      throw new ScramError("the server's SCRAM nonce does not match the client's")
     if (server.iterations < ITERATIONS_MIN || server.iterations > ITERATIONS_MAX)
       throw new ScramError(
-        `the server wants the password hashed ${server.iterations} times, not ${ITERATIONS_MIN} to ${ITERATIONS_MAX}`,
+        `the server requested ${server.iterations} SCRAM iterations, outside the allowed range of ${ITERATIONS_MIN} to ${ITERATIONS_MAX}`,
       )
     const salted = await password.salted(server.salt, server.iterations)
     const withoutProof = clientFinalWithoutProof(this.#first.header, server.nonce)
@@ -99,6 +99,6 @@ export class ScramClient {
   check(message: Buffer): void {
     const signature = readServerFinal(message)
     if (this.#signature === null || signature === null || !isSame(signature, this.#signature))
-      throw new ScramError('the server does not show that it knows the password')
+      throw new ScramError("the server's SCRAM signature is invalid")
   }
 }

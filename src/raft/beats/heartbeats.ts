@@ -85,7 +85,7 @@ export class Heartbeats {
   /** Takes up a replica. The preferred one of its group is to lead a new group. */
   begin(replica: LocalReplica, isPreferred: boolean, nowMs: number): void {
     const { role, term, leader, commit, startOffset, followers } = replica.group
-    assert(role === 'follower' && leader === null, 'a replica begins as a follower of nobody')
+    assert(role === 'follower' && leader === null, 'a replica must start as a follower with no leader')
     this.#noticeGap(nowMs)
     const known = { role, term, leader, commit, startOffset, followers, led: null, followed: null }
     this.#replicas.set(replica, known)
@@ -166,7 +166,7 @@ export class Heartbeats {
     const { reply, following } = peer.receiver.reply()
     for (const replica of following) {
       const known = this.#replicas.get(replica)
-      assert(known !== undefined, 'a replica that is found has begun')
+      assert(known !== undefined, 'a replica must be started before it handles heartbeats')
       known.followed = peer
       this.#clock.follow(replica, node)
     }

@@ -57,7 +57,10 @@ export class LedGroup {
 
   #isQuorum(agrees: (follower: Follower) => boolean): boolean {
     const { group } = this.replica
-    assert(group.leader === group.self, 'a group that is led here is led by its replica')
+    assert(
+      group.leader === group.self,
+      'the local replica must be the leader of a Raft group that this broker leads',
+    )
     return isQuorum(group.voters, (voter) => {
       const follower = this.#followers.get(voter)
       return follower === undefined ? voter === group.self : agrees(follower)

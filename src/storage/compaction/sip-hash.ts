@@ -23,7 +23,7 @@ export class SipHash128 {
 
   /** `key`: 16 bytes that nobody else knows; borrowed. */
   constructor(key: Buffer) {
-    assert(key.length === SIP_KEY_BYTES, 'a key of SipHash has 16 bytes')
+    assert(key.length === SIP_KEY_BYTES, 'a SipHash key must be 16 bytes long')
     const [low0, high0, low1, high1] = [word(key, 0), word(key, 4), word(key, 8), word(key, 12)]
     this.#initial = Int32Array.of(
       low0 ^ 0x70736575,

@@ -62,7 +62,7 @@ export function parseLeaderEpochCheckpoint(text: string): EpochStart[] {
     if (epoch <= before.epoch || startOffset < before.startOffset)
       throw new FormatError(
         'bad-entry',
-        `epoch ${epoch} at ${startOffset} behind ${before.epoch} at ${before.startOffset}`,
+        `leader epochs are out of order: epoch ${epoch} at offset ${startOffset} follows epoch ${before.epoch} at offset ${before.startOffset}`,
       )
   }
   return epochs
@@ -77,7 +77,7 @@ export function parsePartitionMetadata(text: string): Uuid {
   const properties = parseProperties(text)
   requireVersion(properties, PARTITION_METADATA_VERSION)
   const topicId = uuidFromString(properties.get('topic_id') ?? '')
-  if (topicId === null) throw new FormatError('bad-entry', 'partition.metadata without a topic id')
+  if (topicId === null) throw new FormatError('bad-entry', 'partition.metadata has no topic id')
   return topicId
 }
 
@@ -90,7 +90,7 @@ export function parseMetaProperties(text: string): MetaProperties {
   const properties = parseProperties(text)
   requireVersion(properties, META_PROPERTIES_VERSION)
   const clusterId = properties.get('cluster.id') ?? ''
-  if (clusterId === '') throw new FormatError('bad-entry', 'meta.properties without a cluster id')
+  if (clusterId === '') throw new FormatError('bad-entry', 'meta.properties has no cluster id')
   const nodeId = properties.get('node.id')
   return {
     clusterId,
@@ -115,11 +115,14 @@ function checkpointLines(text: string): string[] {
     .filter((line) => line !== '')
   const [version, count, ...entries] = lines
   if (version === undefined || count === undefined)
-    throw new FormatError('truncated', 'a checkpoint without a head')
+    throw new FormatError('truncated', 'the checkpoint file has no header')
   if (wholeNumber(version, version) !== CHECKPOINT_VERSION)
-    throw new FormatError('bad-version', `a checkpoint of version ${version}`)
+    throw new FormatError('bad-version', `unsupported checkpoint file version ${version}`)
   if (wholeNumber(count, count) !== entries.length)
-    throw new FormatError('bad-count', `a checkpoint of ${entries.length} lines that says ${count}`)
+    throw new FormatError(
+      'bad-count',
+      `the checkpoint file has ${entries.length} entries, but its header declares ${count}`,
+    )
   return entries
 }
 
@@ -140,13 +143,13 @@ function wholeNumber(text: string | undefined, line: string): number {
 }
 
 function badLine(line: string): FormatError {
-  return new FormatError('bad-line', `unexpected ${JSON.stringify(line.slice(0, 100))}`)
+  return new FormatError('bad-line', `unexpected line in the file: ${JSON.stringify(line.slice(0, 100))}`)
 }
 
 function requireVersion(properties: ReadonlyMap<string, string>, version: number): void {
   const found = properties.get('version')
-  if (found === undefined) throw new FormatError('truncated', 'no version')
-  if (found !== String(version)) throw new FormatError('bad-version', `version ${found}`)
+  if (found === undefined) throw new FormatError('truncated', 'the file has no version field')
+  if (found !== String(version)) throw new FormatError('bad-version', `unsupported file version ${found}`)
 }
 
 /** Java properties: `key=value`, `key: value` or `key value`, comments by # or !, backslash escapes on one line. */

@@ -59,7 +59,7 @@ describe('whose directory it is', () => {
     await directory.createPartition({ topic: 't', topicId: TOPIC_ID, partition: 0, replicaId, voters })
     await directory.close()
     await fileSystem.unlink('/data/meta.properties')
-    const message = expect.stringMatching(`node.id=3, directory.id=${own}, and cluster.id`)
+    const message = expect.stringMatching(`node.id=3, directory.id=${own}, and the cluster.id`)
     for (const nodeId of [1, 3])
       await expect(openDirectory(fileSystem, { nodeId })).rejects.toMatchObject({
         fault: 'mismatch',

@@ -156,13 +156,16 @@ export class DataDirectory {
       const meta = await loadMeta(options)
       const health = new DirectoryHealth()
       health.onFullness = (lack, log) => {
-        if (lack === null) logger.info('the disk has room again: writes are taken', { path })
+        if (lack === null) logger.info('disk space is available again; accepting writes', { path })
         else if (lack === 'no-space')
-          logger.error('the disk is full: writes are refused until there is room again', { path: log })
+          logger.error('disk is full; rejecting writes until space is freed', { path: log })
         else
-          logger.error('descriptors have run out: writes are refused until there are some again', {
-            path: log,
-          })
+          logger.error(
+            'out of file descriptors; rejecting writes until some are released (raise ulimit -n)',
+            {
+              path: log,
+            },
+          )
       }
       const journal = await Journal.open({ fileSystem, environment, health, directory: path })
       const segmentCache = new SegmentCache({ indexBytesMax: INDEX_BYTES_MAX })
@@ -216,7 +219,7 @@ export class DataDirectory {
     const name = partitionName(topic, partition)
     const path = `${this.path}/${name}`
     if (this.#logs.has(name) || this.#making.has(name)) {
-      throw new StorageError('exists', path, 'there is such a log')
+      throw new StorageError('exists', path, 'the partition log already exists')
     }
     if (health.failure !== null) throw health.failure
     this.#changes.refuseIfClosing(path)
@@ -281,7 +284,7 @@ export class DataDirectory {
   async deletePartition(log: Log): Promise<void> {
     const { fileSystem, environment, journal, health } = this.#context
     const name = partitionName(log.topic, log.partition)
-    assert(this.#logs.get(name) === log, 'only an open log of this directory is deleted')
+    assert(this.#logs.get(name) === log, 'a log must be open in this data directory to be deleted')
     this.#changes.refuseIfClosing(log.path)
     this.#logs.delete(name)
     const unique = environment.randomBytes(16).toString('hex')
@@ -356,12 +359,15 @@ export class DataDirectory {
   async #lookAfter(log: Log): Promise<void> {
     const isThere = await log.isActiveFileThere()
     if (isThere || this.get(log.topic, log.partition) !== log) return log.checkpoint() ?? undefined
-    const failure = new StorageError('io', log.path, 'somebody has removed a file that is being written')
+    const failure = new StorageError('io', log.path, 'the active segment file was deleted by another process')
     if (log.replica.hasOtherVoters) throw failure
-    this.#options.logger.error('a log will be lost when the broker ends: nobody else has it', {
-      path: log.path,
-      reason: failure.message,
-    })
+    this.#options.logger.error(
+      'the active segment file was deleted and the partition has no other replica; its records will be lost when the broker stops',
+      {
+        path: log.path,
+        reason: failure.message,
+      },
+    )
   }
 
   /** Ends in order: every log complete, and the journal says so, so that the next start need not scan. */
@@ -477,9 +483,15 @@ async function openPartition(
   })
   const { report } = opened
   const fields = { topic, partition, endOffset: report.endOffset, scannedBytes: report.scannedBytes }
-  if (report.fault !== null) logger.error('log is damaged', { ...fields, error: report.fault.message })
-  else if (report.outcome === 'cut') logger.warn('log was cut', { ...fields, cutBytes: report.cutBytes })
-  else logger.debug('log opened', { ...fields, outcome: report.outcome })
+  if (report.fault !== null)
+    logger.error('partition log is corrupt', { ...fields, error: report.fault.message })
+  else if (report.outcome === 'cut')
+    logger.warn('truncated an incomplete write at the end of the log', {
+      ...fields,
+      truncatedBytes: report.cutBytes,
+    })
+  else
+    logger.debug('log opened', { ...fields, outcome: report.outcome === 'whole' ? 'intact' : report.outcome })
   return opened
 }
 

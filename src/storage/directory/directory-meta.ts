@@ -42,13 +42,17 @@ export async function loadMeta(options: WantedMeta): Promise<DirectoryMeta> {
   const found = await readMeta(fileSystem, metaPath)
   if (found !== null) {
     if (found.nodeId !== nodeId) {
-      throw new StorageError('mismatch', metaPath, `belongs to node ${found.nodeId}, this is node ${nodeId}`)
+      throw new StorageError(
+        'mismatch',
+        metaPath,
+        `the data directory belongs to node ${found.nodeId}, but this broker is node ${nodeId}`,
+      )
     }
     if (options.clusterId !== null && found.clusterId !== options.clusterId) {
       throw new StorageError(
         'mismatch',
         metaPath,
-        `belongs to cluster ${found.clusterId}, not ${options.clusterId}`,
+        `the data directory belongs to cluster ${found.clusterId}, not ${options.clusterId}`,
       )
     }
     const directoryId = found.directoryId === null ? null : uuidFromString(found.directoryId)
@@ -87,9 +91,11 @@ async function idInLogs({
     const isWanted = owner === nodeId && (directoryId ?? known) === known
     const isOfCluster = hasOtherVoters(marks.last(), replicaId)
     if (!isWanted || (isOfCluster && clusterId === null)) {
-      const lines = `version=1, node.id=${owner}, directory.id=${uuidToString(known)}, and cluster.id as the others have it`
-      const advice = isOfCluster ? `write it anew, with the lines ${lines}` : 'start that node'
-      const why = `is missing, and its logs are those of node ${owner}`
+      const lines = `version=1, node.id=${owner}, directory.id=${uuidToString(known)}, and the cluster.id of the other brokers`
+      const advice = isOfCluster
+        ? `recreate the file with the lines ${lines}`
+        : `start the broker with node id ${owner}`
+      const why = `the file is missing, and the logs in this directory belong to node ${owner}`
       throw new StorageError('mismatch', `${path}/${META_NAME}`, `${why}: ${advice}`)
     }
     id = known

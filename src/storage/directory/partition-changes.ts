@@ -20,7 +20,7 @@ export class PartitionChanges {
 
   /** Throws StorageError: the directory of this path is being closed. */
   refuseIfClosing(path: string): void {
-    if (this.#isClosing) throw new StorageError('io', path, 'the data directory is being closed')
+    if (this.#isClosing) throw new StorageError('io', path, 'the data directory is closing')
   }
 
   /** Runs `work`, which resolves to the LSN of what the journal was told. */

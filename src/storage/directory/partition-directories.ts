@@ -39,8 +39,14 @@ export async function settleMissing(
       continue
     }
     if (!hasOtherVoters(group.marks.last(), group.replicaId))
-      throw new StorageError('corrupt', directory, 'a log that the journal knows is not there')
-    logger.error('the directory of a partition is gone: others have its records', { path: directory })
+      throw new StorageError(
+        'corrupt',
+        directory,
+        'the partition is listed in the journal, but its directory is missing',
+      )
+    logger.error('partition directory is missing; its records will be fetched from other replicas', {
+      path: directory,
+    })
     await makePartitionDirectory(fileSystem, directory, topicId)
     remade.push(name)
   }

@@ -17,7 +17,7 @@ export async function beginRestore(fileSystem: FileSystem, path: string): Promis
     throw new StorageError(
       'exists',
       path,
-      `there is something in it (${names[0]}): restore to an empty directory`,
+      `the directory is not empty (found ${names[0]}): restore into an empty directory`,
     )
   await replaceFile(fileSystem, path, MARKER_NAME, Buffer.from('see millrace backup restore\n'))
 }
@@ -34,6 +34,7 @@ export async function refuseUnfinished(fileSystem: FileSystem, path: string): Pr
 }
 
 function unfinished(path: string): StorageError {
-  const advice = 'a restore was broken off here: empty the directory, and restore the backup again'
+  const advice =
+    'a restore into this directory was interrupted: empty the directory and restore the backup again'
   return new StorageError('exists', path, advice)
 }

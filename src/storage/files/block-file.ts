@@ -99,7 +99,11 @@ export class BlockFile {
   #failed(error: unknown): void {
     const { path, logger } = this.#options
     const failure = asStorageError(error, path)
-    if (!this.#isFailing) logger.warn('blocks can not be kept on the disk', { path, error: failure.message })
+    if (!this.#isFailing)
+      logger.warn('failed to use the temporary file that spills timers to disk', {
+        path,
+        error: failure.message,
+      })
     this.#isFailing = true
   }
 }

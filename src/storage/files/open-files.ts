@@ -71,7 +71,7 @@ export class OpenFiles {
     while (!this.#slots.take()) {
       if (this.#closeOldest()) continue
       const waitMs = deadlineMs - this.#environment.monotonicMs()
-      if (waitMs <= 0) throw new StorageError('no-descriptors', path, 'too many files are open')
+      if (waitMs <= 0) throw new StorageError('no-descriptors', path, 'too many open files')
       await this.#change(waitMs)
     }
     this.#count++

@@ -105,11 +105,11 @@ export class RoomWatch {
     health.room = room
     if (room !== before) {
       const fields = { path: this.#directory, freeBytes, totalBytes }
-      if (room === 'ample') this.#logger.info('there is enough room on the disk again', fields)
-      else if (room === 'low') this.#logger.warn('there is little room left on the disk', fields)
+      if (room === 'ample') this.#logger.info('free disk space is back to normal', fields)
+      else if (room === 'low') this.#logger.warn('disk space is low', fields)
       else
         this.#logger.error(
-          'there is hardly any room left on the disk: others lead, or producers are refused',
+          'disk space is critically low; handing leadership to other brokers where possible and rejecting produce requests otherwise',
           fields,
         )
     }
@@ -136,9 +136,12 @@ export class RoomWatch {
       this.#reservedBytes = 0
       if (!health.isFull) return
       health.isReserveUsed = true
-      this.#logger.warn('the disk is full: the reserve is given back, for metadata, offsets and deletions', {
-        path: this.#directory,
-      })
+      this.#logger.warn(
+        'disk is full; released the reserved space so that metadata changes, offset commits and deletions can continue',
+        {
+          path: this.#directory,
+        },
+      )
     } else if (
       this.#reservedBytes === 0 &&
       health.room !== 'ample' &&

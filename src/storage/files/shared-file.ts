@@ -35,7 +35,7 @@ export class SharedFile {
     try {
       const byteLength = await this.file.read(target, position)
       if (byteLength > 0 || target.length === 0) return byteLength
-      throw new StorageError('corrupt', this.#path, 'the file is shorter than it was', { position })
+      throw new StorageError('corrupt', this.#path, 'the file is shorter than expected', { position })
     } catch (error) {
       this.#onUnreadable()
       throw error
@@ -43,12 +43,12 @@ export class SharedFile {
   }
 
   retain(): void {
-    assert(this.#holders > 0, 'a closed file is not to be held')
+    assert(this.#holders > 0, 'a closed file must not be retained')
     this.#holders++
   }
 
   release(): void {
-    assert(this.#holders > 0, 'a file released more often than held')
+    assert(this.#holders > 0, 'a file was released more often than it was retained')
     this.#holders--
     if (this.#holders === 1) this.#onIdle()
     if (this.#holders > 0) return
@@ -82,14 +82,14 @@ export class SegmentRegion implements FileRegion {
   }
 
   read(target: Buffer, offsetBytes: number): Promise<number> {
-    assert(this.#isHeld, 'a released region is not to be read')
+    assert(this.#isHeld, 'a released file region must not be read')
     const room = Math.min(target.length, this.byteLength - offsetBytes)
     if (room <= 0) return Promise.resolve(0)
     return this.#shared.read(target.subarray(0, room), this.position + offsetBytes)
   }
 
   release(): void {
-    assert(this.#isHeld, 'a region is released once')
+    assert(this.#isHeld, 'a file region must not be released twice')
     this.#isHeld = false
     this.#shared.release()
   }

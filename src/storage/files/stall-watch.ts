@@ -88,7 +88,7 @@ export class StallWatch {
     }
     for (const log of before?.keys() ?? []) this.#waiting.delete(log)
     if (newlySlow !== null)
-      this.#logger.warn('the disk is slow: records wait for it', { path: newlySlow.path, ms: longestMs })
+      this.#logger.warn('disk is slow; writes are delayed', { path: newlySlow.path, ms: longestMs })
     this.#health.isSlow = longestMs >= SLOW_MS
     this.#setStalled(longestMs >= STALLED_MS, longestMs)
   }
@@ -111,7 +111,7 @@ export class StallWatch {
     if (isStalled === this.#health.isStalled) return
     this.#health.isStalled = isStalled
     if (isStalled)
-      this.#logger.error('the disk does not answer: writes are refused until it does', { ms: longestMs })
-    else this.#logger.info('the disk answers again: writes are taken', {})
+      this.#logger.error('disk is not responding; rejecting writes until it recovers', { ms: longestMs })
+    else this.#logger.info('disk is responding again; accepting writes', {})
   }
 }

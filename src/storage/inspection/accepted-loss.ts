@@ -171,7 +171,7 @@ class AcceptedLoss {
 export async function lossesOf(fileSystem: FileSystem, path: string): Promise<AcceptedLoss[]> {
   const { directory, partitions } = await inspectionTarget(fileSystem, path)
   if (directory === null || partitions.some(({ onlySegment }) => onlySegment !== null))
-    throw new StorageError('mismatch', path, 'is neither a data directory nor a partition in one')
+    throw new StorageError('mismatch', path, 'not a data directory or a partition directory')
   const { groups } = await loadJournal(fileSystem, directory)
   const losses: AcceptedLoss[] = []
   for (const target of partitions) {
@@ -179,7 +179,11 @@ export async function lossesOf(fileSystem: FileSystem, path: string): Promise<Ac
     const group = [...groups.values()].find((one) => one.topic === topic && one.partition === partition)
     if (group === undefined) continue
     if (group.isResetting || group.cutOffset !== null)
-      throw new StorageError('mismatch', target.path, 'is being cut: start the broker once, which ends that')
+      throw new StorageError(
+        'mismatch',
+        target.path,
+        'a log truncation is unfinished: start the broker once to complete it',
+      )
     losses.push(await AcceptedLoss.of(fileSystem, directory, target, group))
   }
   return losses
@@ -198,7 +202,7 @@ async function copy(
     const bytes = chunk.subarray(0, Math.min(chunk.length, end - at))
     if (isBroken) await from.read(bytes.fill(0), at).catch(() => {})
     else if ((await from.read(bytes, at)) < bytes.length)
-      throw new Error('a file has become shorter while it was read')
+      throw new Error('a file was truncated while it was being read')
     await writeFully(to, [bytes], position + at - start)
     at += bytes.length
   }

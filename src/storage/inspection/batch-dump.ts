@@ -37,12 +37,12 @@ export async function* batchesOf(file: OpenFile): AsyncGenerator<DumpedBatch, Du
     while (inChunk + BATCH_HEADER_BYTES <= count) {
       needed = batchBytes(chunk, inChunk)
       if (batchMagic(chunk, inChunk) !== BATCH_MAGIC || needed < BATCH_HEADER_BYTES)
-        return { filePosition: at + inChunk, what: 'no record batch begins here' }
+        return { filePosition: at + inChunk, what: 'no record batch starts at this position' }
       if (at + inChunk + needed > fileBytes)
-        return { filePosition: at + inChunk, what: 'the file ends in this batch' }
+        return { filePosition: at + inChunk, what: 'the file ends in the middle of this batch' }
       if (inChunk + needed > count) break
       const isShaped = checkBatchShape(chunk, inChunk, count) === null
-      if (!isShaped) return { filePosition: at + inChunk, what: 'the header of the batch makes no sense' }
+      if (!isShaped) return { filePosition: at + inChunk, what: 'the batch header is invalid' }
       yield {
         buffer: chunk,
         position: inChunk,
@@ -54,8 +54,9 @@ export async function* batchesOf(file: OpenFile): AsyncGenerator<DumpedBatch, Du
     }
     at += inChunk
     if (at >= fileBytes || inChunk > 0) continue
-    if (needed <= count) return { filePosition: at, what: 'the file ends in a batch' }
-    if (fileBytes - at < BATCH_HEADER_BYTES) return { filePosition: at, what: 'the file ends in a batch' }
+    if (needed <= count) return { filePosition: at, what: 'the file ends in the middle of a batch' }
+    if (fileBytes - at < BATCH_HEADER_BYTES)
+      return { filePosition: at, what: 'the file ends in the middle of a batch' }
     chunk = Buffer.allocUnsafe(needed)
   }
   return null

@@ -45,6 +45,12 @@ export class Findings {
     if (count <= FINDINGS_PER_FILE_MAX || (more.remedies?.length ?? 0) > 0)
       this.list.push({ kind, path, what, position: more.position ?? null, remedies: more.remedies ?? [] })
     else if (count === FINDINGS_PER_FILE_MAX + 1)
-      this.list.push({ kind, path, what: 'more of the same follows', position: null, remedies: [] })
+      this.list.push({
+        kind,
+        path,
+        what: 'further findings for this file are omitted',
+        position: null,
+        remedies: [],
+      })
   }
 }

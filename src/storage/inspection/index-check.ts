@@ -44,11 +44,12 @@ export class IndexCheck {
     const times = withoutRoom(await readWhole(fileSystem, `${path}.timeindex`))
     check.#offsets = offsets === null ? null : OffsetIndex.decode(offsets, byteLength)
     check.#times = times === null ? null : TimeIndex.decode(times)
-    if (offsets === null && !isActive) check.#fault('.index', 0, 'the file is missing')
+    if (offsets === null && !isActive) check.#fault('.index', 0, 'the index file is missing')
     if (offsets !== null && check.#offsets === null)
-      check.#fault('.index', 0, 'its entries are out of order or out of the file')
-    if (times === null && !isActive) check.#fault('.timeindex', 0, 'the file is missing')
-    if (times !== null && check.#times === null) check.#fault('.timeindex', 0, 'its entries are out of order')
+      check.#fault('.index', 0, 'index entries are out of order or point past the end of the segment')
+    if (times === null && !isActive) check.#fault('.timeindex', 0, 'the index file is missing')
+    if (times !== null && check.#times === null)
+      check.#fault('.timeindex', 0, 'time index entries are out of order')
     return check
   }
 
@@ -65,17 +66,20 @@ export class IndexCheck {
   /** Ends the check, behind the last batch. */
   finish(): void {
     if (this.#offsets !== null && this.#offsetEntry < this.#offsets.count)
-      this.#failOffsets('it names a place behind the last batch')
+      this.#failOffsets('an index entry points past the last batch')
     if (this.#times !== null && this.#timeEntry < this.#times.count)
-      this.#failTimes('it names an offset behind the last batch')
+      this.#failTimes('a time index entry has an offset past the last batch')
   }
 
   #visitOffsets(index: OffsetIndex, last: number, filePosition: number): void {
     if (this.#offsetEntry >= index.count || index.positionAt(this.#offsetEntry) > filePosition) return
     const named = this.#baseOffset + index.lastAt(this.#offsetEntry)
     if (index.positionAt(this.#offsetEntry) < filePosition)
-      this.#failOffsets(`it names position ${index.positionAt(this.#offsetEntry)}, where no batch begins`)
-    else if (named !== last) this.#failOffsets(`it names offset ${named}, its batch ends with ${last}`)
+      this.#failOffsets(
+        `an index entry points to byte ${index.positionAt(this.#offsetEntry)}, which is not the start of a batch`,
+      )
+    else if (named !== last)
+      this.#failOffsets(`an index entry has offset ${named}, but its batch ends at offset ${last}`)
     else this.#offsetEntry++
   }
 
@@ -84,10 +88,10 @@ export class IndexCheck {
       const offset = this.#baseOffset + index.offsetAt(this.#timeEntry)
       if (offset > last) return
       const named = index.timestampAt(this.#timeEntry)
-      if (offset < base) this.#failTimes(`it names offset ${offset}, which is in no batch`)
+      if (offset < base) this.#failTimes(`a time index entry has offset ${offset}, which is not in any batch`)
       else if (named !== timestamp || named !== this.#maxTimestamp)
         this.#failTimes(
-          `it names timestamp ${named} at offset ${offset}, where the largest is ${this.#maxTimestamp}`,
+          `a time index entry has timestamp ${named} at offset ${offset}, but the largest timestamp up to that offset is ${this.#maxTimestamp}`,
         )
       else this.#timeEntry++
     }

@@ -34,7 +34,7 @@ const DIRECTORY_MARKS = ['meta.properties', JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME,
 export async function inspectionTarget(fileSystem: FileSystem, path: string): Promise<InspectionTarget> {
   const clean = path.length > 1 ? path.replace(/\/+$/, '') : path
   const stat = await fileSystem.stat(clean)
-  if (stat === null) throw new StorageError('missing', clean, 'there is nothing of this name')
+  if (stat === null) throw new StorageError('missing', clean, 'no such file or directory')
   if (!stat.isDirectory) return ofSegment(fileSystem, clean)
   const names = await fileSystem.list(clean)
   const asPartition = parsePartitionName(baseName(clean))
@@ -48,14 +48,18 @@ export async function inspectionTarget(fileSystem: FileSystem, path: string): Pr
     partitions.push({ path: `${clean}/${name}`, ...parsed, onlySegment: null })
   }
   if (partitions.length === 0 && !names.some((name) => DIRECTORY_MARKS.includes(name)))
-    throw new StorageError('mismatch', clean, 'is neither a data directory nor a partition of one')
+    throw new StorageError('mismatch', clean, 'not a data directory or a partition directory')
   return { directory: clean, isWholeDirectory: true, partitions }
 }
 
 async function ofSegment(fileSystem: FileSystem, path: string): Promise<InspectionTarget> {
   const baseOffset = offsetOfName(baseName(path), '.log')
   if (baseOffset === null)
-    throw new StorageError('mismatch', path, 'is not a log file: those are named <20 digits>.log')
+    throw new StorageError(
+      'mismatch',
+      path,
+      'not a segment file: expected a name of the form <20 digits>.log',
+    )
   const directory = parentOf(path)
   const parsed = parsePartitionName(baseName(directory)) ?? { topic: baseName(directory), partition: 0 }
   return ofPartition(fileSystem, directory, parsed, baseOffset)

@@ -86,7 +86,7 @@ async function readJournal(
       findings.add(
         'note',
         directory,
-        'there is no journal: a copy of a Kafka directory, to be adopted at the next start',
+        'no journal found: this looks like a Kafka data directory, which the broker will import at its next start',
       )
     return null
   }
@@ -96,7 +96,7 @@ async function readJournal(
       findings.add(
         'torn',
         `${directory}/${JOURNAL_NAME}`,
-        'a write that did not finish; the next start cuts it',
+        'incomplete write; the broker will truncate it at its next start',
         {
           position: journal.end,
         },
@@ -112,7 +112,7 @@ async function readJournal(
 
 /** The message of a StorageError begins with its place, which a finding has apart. */
 function withoutPlace(error: StorageError): string {
-  const place = error.position === null ? `${error.path}: ` : `${error.path} at ${error.position}: `
+  const place = error.position === null ? `${error.path}: ` : `${error.path} at byte ${error.position}: `
   return error.message.startsWith(place) ? error.message.slice(place.length) : error.message
 }
 
@@ -133,7 +133,7 @@ async function checkDirectoryFiles(
       findings.add(
         (group.claim?.offset ?? 0) > group.startOffset ? 'damaged' : 'note',
         `${directory}/${name}`,
-        'the journal knows this partition, and its directory is not there',
+        'the partition is listed in the journal, but its directory is missing',
       )
   if (journal === null) return
   for (const name of present)
@@ -141,7 +141,7 @@ async function checkDirectoryFiles(
       findings.add(
         'note',
         `${directory}/${name}`,
-        'the journal does not know it: it is adopted at the next start',
+        'the partition is not listed in the journal; the broker will import it at its next start',
       )
 }
 

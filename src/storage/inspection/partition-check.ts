@@ -47,14 +47,14 @@ interface SegmentFile {
 }
 
 const FAULT_TEXT: Readonly<Record<ScanFault, string>> = {
-  truncated: 'the file ends in a batch',
-  zeros: 'zeros where a batch should begin',
-  'bad-shape': 'no record batch where one should begin',
-  'bad-crc': 'the CRC of the batch does not fit its bytes',
-  'bad-offset': 'the batch has an offset that was there before',
-  'bad-epoch': 'the batch has an epoch of before',
-  unreadable: 'the disk does not give the bytes',
-  'cut-off': 'the batch was cut off',
+  truncated: 'the file ends in the middle of a batch',
+  zeros: 'found zeros instead of a record batch',
+  'bad-shape': 'found invalid data instead of a record batch',
+  'bad-crc': 'the batch fails its CRC check',
+  'bad-offset': 'the batch repeats an earlier offset',
+  'bad-epoch': 'the batch has an outdated leader epoch',
+  unreadable: 'the disk returned a read error',
+  'cut-off': 'the batch is left over from a log truncation',
 }
 /** Faults of a batch whose length can be believed, or is worth a try: what follows can be looked at. */
 const SKIPPABLE = new Set<ScanFault>(['bad-crc', 'bad-offset'])
@@ -95,7 +95,7 @@ class PartitionCheck {
       findings.add(
         'damaged',
         path,
-        `the log begins at offset ${group.startOffset}, its first file at ${first}: a file is missing`,
+        `a segment file is missing: the log starts at offset ${group.startOffset}, but its first segment starts at ${first}`,
       )
     for (let index = 0; index < this.#segments.length; index++) await this.#checkSegment(index)
     if (onlySegment !== null) return this.#endOffset
@@ -136,13 +136,13 @@ class PartitionCheck {
       findings.add(
         'damaged',
         logPath,
-        `the file begins at offset ${segment.baseOffset}, the one before ends at ${this.#nextOffset}`,
+        `segments overlap: this segment starts at offset ${segment.baseOffset}, but the previous one ends at ${this.#nextOffset}`,
       )
     } else if (segment.baseOffset > this.#nextOffset) {
       findings.add(
         'note',
         logPath,
-        `no records from offset ${this.#nextOffset} to ${segment.baseOffset - 1} (compaction leaves such gaps; so does a file that was lost)`,
+        `no records from offset ${this.#nextOffset} to ${segment.baseOffset - 1} (caused by compaction or by a lost segment file)`,
       )
     }
     this.#nextOffset = segment.baseOffset
@@ -216,7 +216,7 @@ class PartitionCheck {
     findings.add(
       'damaged',
       `${segment.path}.log`,
-      `the CRC fits, but the records of the batch at offset ${batchBaseOffset(buffer, position)} can't be read: ${fault}`,
+      `the batch at offset ${batchBaseOffset(buffer, position)} has a valid CRC, but its records cannot be decoded: ${fault}`,
       { position: filePosition },
     )
   }
@@ -229,9 +229,9 @@ class PartitionCheck {
       group !== null && base >= group.marks.first().startOffset ? group.marks.termAt(base) : null
     const what =
       expected !== null && epoch !== expected
-        ? `the batch at offset ${base} is of epoch ${epoch}, the journal says ${expected}`
+        ? `the batch at offset ${base} has leader epoch ${epoch}, but the journal expects ${expected}`
         : epoch < this.#lastEpoch
-          ? `the batch at offset ${base} is of epoch ${epoch}, the one before of ${this.#lastEpoch}`
+          ? `the batch at offset ${base} has leader epoch ${epoch}, lower than the previous batch's ${this.#lastEpoch}`
           : null
     this.#lastEpoch = Math.max(this.#lastEpoch, epoch)
     if (what === null || this.#saidEpoch) return
@@ -248,14 +248,14 @@ class PartitionCheck {
     this.#hasFault = true
     const verdict = isFirst ? await this.#judge(index, file, position, fault) : null
     if (verdict?.kind === 'cut') {
-      findings.add('torn', logPath, `${FAULT_TEXT[fault]}: a write that did not finish`, {
+      findings.add('torn', logPath, `${FAULT_TEXT[fault]}: incomplete write`, {
         position,
         remedies: this.#cutRemedies(index, position),
       })
       return 0
     }
     const reason = verdict?.kind === 'damaged' ? ` (${verdict.reason})` : ''
-    const place = this.#nextOffset > 0 ? `behind offset ${this.#nextOffset - 1}` : 'in the first batch'
+    const place = this.#nextOffset > 0 ? `after offset ${this.#nextOffset - 1}` : 'in the first batch'
     findings.add('damaged', logPath, `${FAULT_TEXT[fault]}, ${place}${reason}`, { position })
     return SKIPPABLE.has(fault) ? skippedBytes(file, position, segment.byteLength) : 0
   }
@@ -317,7 +317,7 @@ class PartitionCheck {
     findings.add(
       'damaged',
       this.#target.path,
-      `the log ends at offset ${this.#endOffset}, and ${claim.offset} was promised: acknowledged records are missing`,
+      `acknowledged records are missing: the log ends at offset ${this.#endOffset}, but should reach ${claim.offset}`,
     )
   }
 }

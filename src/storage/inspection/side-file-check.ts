@@ -30,7 +30,7 @@ export async function checkSideFiles(side: SideFiles): Promise<void> {
   for (const name of names) {
     const path = `${side.path}/${name}`
     if (INDEX_NAME.test(name) && !logs.has(name.replace(INDEX_NAME, '.log')))
-      side.findings.add('stale', path, 'the log file that it belongs to is not there', {
+      side.findings.add('stale', path, 'the segment file for this index is missing', {
         remedies: [{ action: 'remove', path }],
       })
     const snapshotOffset = offsetOfName(name, SNAPSHOT_SUFFIX)
@@ -47,13 +47,13 @@ export async function checkSideFiles(side: SideFiles): Promise<void> {
 async function checkSnapshot(side: SideFiles, path: string, offset: number): Promise<void> {
   const remedies = [{ action: 'remove' as const, path }]
   if (!side.hasFault && offset > side.endOffset) {
-    const what = `it is of offset ${offset}, the log ends at ${side.endOffset}`
+    const what = `the producer snapshot is for offset ${offset}, but the log ends at ${side.endOffset}`
     side.findings.add('stale', path, what, { remedies })
     return
   }
   const snapshot = readProducerSnapshot((await readWhole(side.fileSystem, path)) ?? Buffer.alloc(0), offset)
   if (!Array.isArray(snapshot))
-    side.findings.add('stale', path, `no producer snapshot: ${snapshot.fault}`, { remedies })
+    side.findings.add('stale', path, `invalid producer snapshot: ${snapshot.fault}`, { remedies })
 }
 
 /** Only the index of the last segment is written to behind what it has: where that was not finished, the log tells the rest. */
@@ -66,9 +66,14 @@ async function checkTransactionIndex(
   const bytes = (await readWhole(side.fileSystem, path)) ?? Buffer.alloc(0)
   const position = encodeAborted(decodeAborted(bytes, baseOffset)).length
   if (position < bytes.length)
-    side.findings.add(isLast ? 'torn' : 'damaged', path, 'an aborted transaction that makes no sense', {
-      position,
-    })
+    side.findings.add(
+      isLast ? 'torn' : 'damaged',
+      path,
+      'invalid entry in the index of aborted transactions',
+      {
+        position,
+      },
+    )
 }
 
 async function checkText(
@@ -95,7 +100,7 @@ function checkEpochs(side: SideFiles, text: string): void {
   side.findings.add(
     'stale',
     path,
-    `epoch ${last.epoch} begins at offset ${last.startOffset}, the log ends at ${side.endOffset}`,
+    `leader epoch ${last.epoch} starts at offset ${last.startOffset}, but the log ends at ${side.endOffset}`,
     { remedies: [{ action: 'remove', path }] },
   )
 }
@@ -106,6 +111,6 @@ function checkTopicId(side: SideFiles, text: string): void {
   side.findings.add(
     'damaged',
     `${side.path}/partition.metadata`,
-    `it is of topic ${uuidToString(topicId)}, the journal says ${uuidToString(side.group.topicId)}`,
+    `the file has topic id ${uuidToString(topicId)}, but the journal expects ${uuidToString(side.group.topicId)}`,
   )
 }

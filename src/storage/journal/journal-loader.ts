@@ -70,7 +70,7 @@ function baseState(directory: string, snapshot: Buffer | null, oldSnapshot: Buff
     throw new StorageError(
       'corrupt',
       `${directory}/${JOURNAL_SNAPSHOT_NAME}`,
-      'no snapshot of the journal is whole',
+      'all journal snapshots are corrupt',
     )
   }
   return { groups: new Map(), lsn: 0, nextRef: 1, wasClosed: false }
@@ -88,9 +88,14 @@ function readFrames(bytes: Buffer, path: string, state: State): ReadFile {
       lastStart = at
     }
     if (frame.lsn > state.lsn + 1) {
-      throw new StorageError('corrupt', path, `record ${state.lsn + 1} is missing before ${frame.lsn}`, {
-        position: at,
-      })
+      throw new StorageError(
+        'corrupt',
+        path,
+        `journal record ${state.lsn + 1} is missing; the next record is ${frame.lsn}`,
+        {
+          position: at,
+        },
+      )
     }
     if (frame.lsn === state.lsn + 1) {
       applyRecord(state.groups, frame.record)
@@ -125,7 +130,7 @@ function refuseDamage(bytes: Buffer, brokenAt: number, path: string, lastLsn: nu
     throw new StorageError(
       'corrupt',
       path,
-      `a record that was synced is broken; record ${frame.lsn} follows`,
+      `a journal record that was already fsynced is corrupt; the next valid record is ${frame.lsn}`,
       {
         position: brokenAt,
       },

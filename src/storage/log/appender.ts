@@ -162,7 +162,7 @@ export class Appender {
   }
 
   resume(): void {
-    assert(this.#pauses > 0, 'resumed more often than paused')
+    assert(this.#pauses > 0, 'log writes were resumed more often than they were paused')
     this.#pauses--
     this.#wake()
   }
@@ -206,7 +206,10 @@ export class Appender {
 
   /** Cuts the files to the log's new end, which is that of `segment`, while paused and drained. */
   async cutFiles(segment: Segment, endOffset: number): Promise<void> {
-    assert(this.#pauses > 0 && !this.#isWriting && !this.#isSyncing, 'files cut while they are written')
+    assert(
+      this.#pauses > 0 && !this.#isWriting && !this.#isSyncing,
+      'segment files must not be truncated during a write',
+    )
     if (!segment.isOnDisk && segment !== this.#segment) {
       // The one before is whole, and is completed as for any other roll before this one is made.
       this.#writtenEnd = endOffset
@@ -247,7 +250,7 @@ export class Appender {
   }
 
   #closedUnwritten(): StorageError {
-    return new StorageError('io', this.#options.directory, 'closed before it was written')
+    return new StorageError('io', this.#options.directory, 'the log was closed before the batch was written')
   }
 
   /** The directory has failed: nobody need wait any longer. */
@@ -355,7 +358,7 @@ export class Appender {
       if (entry.segment !== segment) break
       if (entry.buffer === null) continue
       if (bytes > 0 && bytes + entry.buffer.length > GROUP_BYTES_MAX) break
-      assert(entry.position === this.#writtenPosition + bytes, 'batches are written side by side')
+      assert(entry.position === this.#writtenPosition + bytes, 'batches must be written contiguously')
       buffers.push(entry.buffer)
       bytes += entry.buffer.length
       endOffset = entry.endOffset

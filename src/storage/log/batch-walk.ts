@@ -131,7 +131,7 @@ export async function readExactly(file: OpenFile, path: string, start: number, e
 }
 
 function endsInBatch(path: string, at: number): StorageError {
-  return new StorageError('corrupt', path, 'the file ends in a batch', { position: at })
+  return new StorageError('corrupt', path, 'the file ends in the middle of a batch', { position: at })
 }
 
 function checkedBatchBytes(chunk: Buffer, inChunk: number, at: number, end: number, path: string): number {
@@ -142,7 +142,7 @@ function checkedBatchBytes(chunk: Buffer, inChunk: number, at: number, end: numb
     at + bytes > end ||
     batchLastOffsetDelta(chunk, inChunk) < 0
   ) {
-    throw new StorageError('corrupt', path, 'no record batch where one was', { position: at })
+    throw new StorageError('corrupt', path, 'found invalid data instead of a record batch', { position: at })
   }
   return bytes
 }

@@ -126,7 +126,7 @@ export class LogBatches {
   /** The first batch of an empty log begins before the log starts: some of its records are deleted. */
   #beginAt(baseOffset: number): void {
     const { list, byteLength } = this.segments
-    assert(list.length === 1 && byteLength === 0 && !list[0]!.isOnDisk, 'offsets only grow')
+    assert(list.length === 1 && byteLength === 0 && !list[0]!.isOnDisk, 'log offsets must increase')
     list.pop()
     this.#endOffset = baseOffset
     this.appender.startOver(this.segments.add(baseOffset, this.config))

@@ -220,9 +220,14 @@ export class LogReader {
     if (found.baseOffset >= limit) return emptyRead(offset)
     // A limit lies between two batches: this one's last offset is not what it was. Whoever heard of nothing here would go on behind the limit.
     if (found.endOffset > limit)
-      throw new StorageError('corrupt', segment.logPath, `the batch at ${found.baseOffset} reaches too far`, {
-        position: found.position,
-      })
+      throw new StorageError(
+        'corrupt',
+        segment.logPath,
+        `the batch at offset ${found.baseOffset} extends past the end of the segment`,
+        {
+          position: found.position,
+        },
+      )
     if (found.byteLength > bytesMax) {
       if (!atLeastOneBatch) return emptyRead(offset)
       this.#ring.remember(segment, found.endOffset, found.position + found.byteLength)
@@ -237,7 +242,7 @@ export class LogReader {
   /** Compaction leaves gaps, and nothing else does: in a log that was never compacted a file is gone, or part of one. */
   #checkGap(segment: Segment, offset: number, position: number): void {
     if (this.#log.cleanedEnd !== null) return
-    throw new StorageError('corrupt', segment.logPath, `the records from ${offset} on are missing`, {
+    throw new StorageError('corrupt', segment.logPath, `records starting at offset ${offset} are missing`, {
       position,
     })
   }
@@ -354,7 +359,7 @@ export class LogReader {
       const fileEnd = this.#log.writtenBytes(segment)
       return (await this.#findBatch(segment, shared, offset, fileEnd))?.position ?? fileEnd
     })
-    if (position === 'gone') throw new StorageError('missing', segment.logPath, 'the segment is gone')
+    if (position === 'gone') throw new StorageError('missing', segment.logPath, 'the segment was deleted')
     return position
   }
 

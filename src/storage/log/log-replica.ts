@@ -161,16 +161,22 @@ export class LogReplica {
   setHardState(state: { readonly term: number; readonly votedFor: ReplicaId | null }): number {
     const { term, votedFor } = state
     const before = this.#group
-    assert(term >= before.term, 'terms only grow')
-    assert(term > before.term || (before.votedFor ?? votedFor) === votedFor, 'one vote a term')
+    assert(term >= before.term, 'the Raft term must not decrease')
+    assert(
+      term > before.term || (before.votedFor ?? votedFor) === votedFor,
+      'a replica must vote at most once per Raft term',
+    )
     return this.#journal.append({ type: 'hard-state', ref: before.ref, term, votedFor })
   }
 
   /** Puts a mark at the end of the log, this replica's own or its leader's; returns the LSN behind which it is durable. */
   appendMark(mark: Mark, isOwn = true): number {
     const { endOffset, isCutting } = this.#batches
-    assert(mark.startOffset === endOffset && !isCutting, 'a mark stands at the end of the log')
-    assert(this.#damage === null, 'a damaged log has no end to put a mark at')
+    assert(
+      mark.startOffset === endOffset && !isCutting,
+      'a new epoch marker must start at the end of the log',
+    )
+    assert(this.#damage === null, 'cannot add an epoch marker to a corrupt log')
     return this.#marks.append(mark, isOwn)
   }
 
@@ -187,11 +193,14 @@ export class LogReplica {
   async truncateTo(position: LogPosition, marks: readonly Mark[] = []): Promise<void> {
     const { endOffset, highWatermark, isCutting } = this.#batches
     const { offset } = position
-    assert(!isCutting && this.#group.marks.contains(position, endOffset), 'a log is cut at what it contains')
-    assert(offset >= highWatermark, 'nothing committed is cut off')
+    assert(
+      !isCutting && this.#group.marks.contains(position, endOffset),
+      'a log must be truncated at a position that it contains',
+    )
+    assert(offset >= highWatermark, 'committed records must not be truncated')
     assert(
       marks.every((mark) => mark.startOffset === offset),
-      'marks stand where the log is cut',
+      'new epoch markers must start at the truncation offset',
     )
     const cutsBatches = offset < endOffset || this.#damage !== null
     const lsn = this.#marks.cut(position, marks, { cutsBatches, keepsClaim: false })
@@ -204,7 +213,10 @@ export class LogReplica {
    * its records, is emptied. What is missing stays claimed. Resolves as `truncateTo` does.
    */
   async cutDamage(): Promise<void> {
-    assert(this.#damage !== null && !this.#batches.isCutting, 'there is damage to be cut off')
+    assert(
+      this.#damage !== null && !this.#batches.isCutting,
+      'a log must be corrupt before its corrupt tail is truncated',
+    )
     const { endOffset, startOffset, segments } = this.#batches
     const { marks } = this.#group
     const isLeft = segments.list[0]!.baseOffset <= startOffset && endOffset >= startOffset
@@ -231,7 +243,7 @@ export class LogReplica {
   /** Drops a log that was whole, as `cutDamage` empties one: all that it had stays claimed. */
   async drop(): Promise<void> {
     const { startOffset, path } = this.#batches
-    this.foundDamaged(new StorageError('corrupt', path, 'the log is begun anew'))
+    this.foundDamaged(new StorageError('corrupt', path, 'the log is being discarded and replicated again'))
     this.#batches.highWatermark = startOffset
     await this.cutDamage()
   }
@@ -242,7 +254,10 @@ export class LogReplica {
 
   /** Drops everything: the log is empty and starts at `startOffset` under `mark` (a replica that is sent a newer start). */
   async resetTo(mark: Mark, startOffset: number): Promise<void> {
-    assert(!this.#batches.isCutting && startOffset >= mark.startOffset, 'a log starts behind its mark')
+    assert(
+      !this.#batches.isCutting && startOffset >= mark.startOffset,
+      'the log start offset must not precede its epoch marker',
+    )
     const { claim } = this
     const isOwing = claim !== null && comparePositions(this.position(), claim) < 0
     const lsn = this.#marks.reset(mark, startOffset, isOwing)
@@ -262,7 +277,7 @@ export class LogReplica {
 
   /** Moves the start of the log up to `offset`, if it lies before. Resolves when no crash takes it back below that. */
   moveStart(offset: number): Promise<void> {
-    assert(!this.#batches.isCutting, 'the start of a log stays while it is cut')
+    assert(!this.#batches.isCutting, 'the log start offset must not change during truncation')
     return this.#marks.moveStart(offset)
   }
 

@@ -385,7 +385,7 @@ it('a log that was let go with something queued says so to whoever wants it flus
   const { log } = await openTestLog()
   append(log)
   const abandoned = log.abandon()
-  await expect(log.flushAll()).rejects.toThrow('closed before it was written')
+  await expect(log.flushAll()).rejects.toThrow('the log was closed before the batch was written')
   await abandoned
 })
 

@@ -184,8 +184,11 @@ export class Log {
    * derived from a batch is derived after this returns.
    */
   append(batch: Buffer): void {
-    assert(this.refusal() === null && !this.batches.isCutting, 'append to a log that refuses it')
-    assert(batchLeaderEpoch(batch, 0) === this.marks.last().term, 'a batch carries the term of its mark')
+    assert(this.refusal() === null && !this.batches.isCutting, 'cannot append to a log that is not writable')
+    assert(
+      batchLeaderEpoch(batch, 0) === this.marks.last().term,
+      "a batch's leader epoch must match the log's current term",
+    )
     this.batches.append(batch)
     this.#context.busyLogs.add(this)
   }
@@ -304,7 +307,7 @@ export class Log {
    * the number of segments that go, because they lie below it.
    */
   async advanceStartTo(offset: number): Promise<number> {
-    assert(offset <= this.highWatermark, 'the log starts at or below its high watermark')
+    assert(offset <= this.highWatermark, 'the log start offset must not exceed the high watermark')
     if (this.#isClosed) throw new StorageError('missing', this.path, 'the log is closed')
     // In the cached mode that may lie behind what a power cut leaves: the log would end before its start.
     if (offset > this.durableEndOffset) await this.flushTo(offset)

@@ -27,9 +27,14 @@ export class OffsetOrder {
       last >= this.#segment.endOffset ||
       base < this.#segment.baseOffset
     )
-      throw new StorageError('corrupt', this.#segment.logPath, `offsets ${base} to ${last} can't be here`, {
-        position,
-      })
+      throw new StorageError(
+        'corrupt',
+        this.#segment.logPath,
+        `the batch with offsets ${base} to ${last} is out of order in this segment`,
+        {
+          position,
+        },
+      )
     this.#lastMin = last + 1
   }
 }

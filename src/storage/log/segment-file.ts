@@ -127,7 +127,7 @@ export class SegmentFile implements FileHolder {
   readonly #closed = (): void => this.#openFiles.closed()
 
   #retired(): StorageError {
-    return new StorageError('missing', this.path, 'the segment has been compacted')
+    return new StorageError('missing', this.path, 'the segment was replaced by compaction')
   }
 
   /** Opens, empty, the file that this one is first written to, under another name; `takeOver` makes it this one. */
@@ -144,7 +144,7 @@ export class SegmentFile implements FileHolder {
 
   /** The file that `openElsewhere` opened is this one's from now on; it is pinned until its name follows. */
   takeOver(file: OpenFile): void {
-    assert(this.#shared === null && !this.isOnDisk, 'a segment has one file')
+    assert(this.#shared === null && !this.isOnDisk, 'a segment must have only one file')
     this.isPinned = true
     this.isOnDisk = true
     this.#take(file)
@@ -172,7 +172,7 @@ export class SegmentFile implements FileHolder {
 
   /** A stretch of the open file, held until released. */
   region(position: number, byteLength: number): SegmentRegion {
-    assert(this.#shared !== null, 'a region needs its file open')
+    assert(this.#shared !== null, 'a segment file must be open to read a region of it')
     return new SegmentRegion(this.#shared, position, byteLength)
   }
 

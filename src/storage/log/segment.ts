@@ -142,7 +142,7 @@ export class Segment {
     const baseOffset = batchBaseOffset(buffer, at)
     const lastOffset = batchLastOffset(buffer, at)
     const timestamp = batchMaxTimestamp(buffer, at)
-    assert(baseOffset >= this.endOffset, 'offsets of a segment increase')
+    assert(baseOffset >= this.endOffset, 'offsets within a segment must increase')
     if (position === 0) this.firstTimestamp = timestamp
     // A batch that compaction has emptied has no record with that timestamp.
     if (timestamp > this.maxTimestamp && batchRecordCount(buffer, at) > 0) {
@@ -201,7 +201,7 @@ export class Segment {
       throw new StorageError(
         'corrupt',
         this.logPath,
-        `offset ${baseOffset} can't follow ${this.endOffset - 1}`,
+        `offsets are out of order: ${baseOffset} follows ${this.endOffset - 1}`,
         {
           position: this.byteLength,
         },
@@ -387,7 +387,7 @@ export class Segment {
     const base = batchBaseOffset(buffer, at) - this.baseOffset
     const last = batchLastOffset(buffer, at) - this.baseOffset
     if (last !== this.#offsetIndex!.lastAt(entry)) {
-      throw new StorageError('corrupt', `${this.path}.index`, 'an entry does not match the log')
+      throw new StorageError('corrupt', `${this.path}.index`, 'an index entry does not match the segment')
     }
     this.#offsetIndex!.learnBase(entry, base)
     this.endOffset = batchNextOffset(buffer, at)

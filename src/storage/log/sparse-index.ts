@@ -49,7 +49,7 @@ export class OffsetIndex {
   }
 
   append(relativeLast: number, position: number, relativeBase: number): void {
-    assert(this.count === 0 || relativeLast > this.#last[this.count - 1]!, 'index offsets increase')
+    assert(this.count === 0 || relativeLast > this.#last[this.count - 1]!, 'index offsets must increase')
     if (this.count === this.#last.length) {
       this.#last = larger(this.#last)
       this.#position = larger(this.#position)

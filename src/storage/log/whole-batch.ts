@@ -20,7 +20,10 @@ export async function readBatch(segment: Segment, shared: SharedFile, position: 
     },
     64,
   )
-  if (batch === null) throw new StorageError('corrupt', segment.logPath, 'no batch', { position })
+  if (batch === null)
+    throw new StorageError('corrupt', segment.logPath, 'no record batch found at the expected position', {
+      position,
+    })
   await shared.file.read(batch, position)
   await codecLoading(batchCompression(batch, 0))
   return batch

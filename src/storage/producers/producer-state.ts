@@ -318,7 +318,7 @@ export class ProducerStates {
    * there holds readers back from the new start at most.
    */
   truncateHead(logStartOffset: number): void {
-    assert(logStartOffset >= this.#headOffset, 'a log start never goes back')
+    assert(logStartOffset >= this.#headOffset, 'the log start offset must not decrease')
     this.#headOffset = logStartOffset
   }
 

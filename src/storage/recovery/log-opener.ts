@@ -247,7 +247,7 @@ class LogOpening {
       } catch (error) {
         if (!isUnreadable(error)) throw error
         const { message, position } = error
-        this.#context.logger.error('a segment has no index, and none can be made of it', {
+        this.#context.logger.error('failed to rebuild the missing index of a segment', {
           path: segment.logPath,
           position,
           error: message,
@@ -470,7 +470,7 @@ class LogOpening {
   #missingBefore(group: JournalGroup, firstBase: number): void {
     const end = this.#end(this.#segments.at(-1)!)
     const claim = group.claim !== null && comparePositions(group.claim, end) > 0 ? group.claim : end
-    this.#damaged(this.#segments[0]!, 0, `the records before ${firstBase} are missing`, claim)
+    this.#damaged(this.#segments[0]!, 0, `records before offset ${firstBase} are missing`, claim)
   }
 
   #damaged(segment: Segment, position: number, reason: string, claim: LogPosition): void {

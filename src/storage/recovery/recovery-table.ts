@@ -67,12 +67,12 @@ export const RECOVERY_TABLE: readonly RecoveryRow[] = [
   {
     when: { hasClaimed: true, fault: 'unreadable' },
     verdict: 'damaged',
-    reason: 'the disk does not give the bytes',
+    reason: 'the disk returned a read error',
   },
   {
     when: { hasClaimed: true, fault: 'broken', wasClosed: true },
     verdict: 'damaged',
-    reason: 'the log was closed whole and is not whole now',
+    reason: 'the log was intact at the last clean shutdown and is now corrupt',
   },
   { when: { hasClaimed: true, fault: 'broken', wasClosed: false, beyond: 'nothing' }, verdict: 'cut' },
   {
@@ -82,7 +82,7 @@ export const RECOVERY_TABLE: readonly RecoveryRow[] = [
   {
     when: { hasClaimed: true, fault: 'broken', wasClosed: false, beyond: 'batches' },
     verdict: 'damaged',
-    reason: 'whole records lie behind broken ones',
+    reason: 'valid records follow the corrupt ones',
   },
 ]
 

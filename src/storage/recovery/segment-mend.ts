@@ -54,7 +54,7 @@ export class SegmentMend {
     segment: Segment,
     options: { readonly sources: readonly BatchSource[]; readonly isStopped: () => boolean },
   ) {
-    assert(log.cleanedEnd === null, 'replicas of a compacted log are not the same')
+    assert(log.cleanedEnd === null, 'a segment of a compacted log cannot be repaired from another replica')
     this.#log = log
     this.#segment = segment
     this.#sources = options.sources

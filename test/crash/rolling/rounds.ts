@@ -193,9 +193,9 @@ class RollingRun {
       (error: unknown) => String(error),
     )
     this.#plan.log(
-      `broker ${id} with the release before: ${said.match(/the (?:cluster has|metadata have) [^"\n]*/)?.[0] ?? said}`,
+      `broker ${id} with the release before: ${said.match(/the (?:cluster has|metadata log contains) [^"\n]*/)?.[0] ?? said}`,
     )
-    if (!/: start the release that ran here before/.test(said))
+    if (!/: run the release that last used this data directory/.test(said))
       this.#violations.push({ rule: 'old-release-taken', detail: said })
     this.release = right
     await this.cluster.start(id)

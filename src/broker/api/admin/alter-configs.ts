@@ -67,7 +67,7 @@ async function altered(
   validateOnly: boolean,
 ): Promise<AlterConfigsResponseResponse[]> {
   if (wanted.length > RESOURCES_NAMED_MAX) {
-    const errorMessage = `One request alters at most ${RESOURCES_NAMED_MAX} resources`
+    const errorMessage = `A request can alter at most ${RESOURCES_NAMED_MAX} resources`
     return wanted.map(({ resourceType, resourceName }) => ({
       errorCode: ERROR_CODES.POLICY_VIOLATION,
       errorMessage,
@@ -77,7 +77,9 @@ async function altered(
   }
   const twice = repeated(wanted.map(keyOf))
   const outcomes: (ItemOutcome | null)[] = wanted.map((resource) =>
-    twice.has(keyOf(resource)) ? invalid('The resource is named more than once') : refusalOf(ports, resource),
+    twice.has(keyOf(resource))
+      ? invalid('The resource appears more than once in the request')
+      : refusalOf(ports, resource),
   )
   for (const [position, resource] of wanted.entries())
     outcomes[position] ??= await certificatesRefusal(ports, resource)
@@ -109,10 +111,10 @@ function refusalOf(ports: AdminPorts, resource: WantedResource): ItemOutcome | n
   const { resourceType, changes, replace } = resource
   if (resourceType === CONFIG_RESOURCE.logger && !replace) return loggerRefusal(ports, resource)
   if (!RESOURCE_OF.has(resourceType))
-    return invalid(`There is no kind of resource ${resourceType} to be altered`)
-  if (changes === null) return invalid('There is no such operation on a configuration')
+    return invalid(`Cannot alter configs of unknown resource type ${resourceType}`)
+  if (changes === null) return invalid('Unknown config operation')
   return changes.length > CHANGES_MAX
-    ? invalid(`One request alters at most ${CHANGES_MAX} configurations of a resource`)
+    ? invalid(`A request can alter at most ${CHANGES_MAX} configs per resource`)
     : null
 }
 
@@ -141,16 +143,18 @@ function loggerRefusal(
   { resourceName, changes }: WantedResource,
 ): ItemOutcome {
   if (resourceName !== String(metadata.image.nodeId))
-    return invalid(`This is broker ${metadata.image.nodeId}, the request is for ${quoted(resourceName)}`)
+    return invalid(
+      `The request is for broker ${quoted(resourceName)}, but was sent to broker ${metadata.image.nodeId}`,
+    )
   if (changes === null || changes.some(({ operation }) => operation === 'append' || operation === 'subtract'))
-    return invalid('The level of a logger can be set or dropped and nothing else')
+    return invalid('Log levels support only the SET and DELETE operations')
   const known = loggers()
   const unknown = changes.find(({ name }) => !known.has(name))
   if (unknown !== undefined)
-    return { errorCode: ERROR_CODES.INVALID_CONFIG, message: `There is no logger ${quoted(unknown.name)}` }
+    return { errorCode: ERROR_CODES.INVALID_CONFIG, message: `Logger ${quoted(unknown.name)} does not exist` }
   return changes.length === 0
     ? { errorCode: ERROR_CODES.NONE, message: null }
-    : invalid('The levels of the loggers can only be set when the broker starts')
+    : invalid('Log levels can only be set at broker startup')
 }
 
 function alterationOf({ resourceType, resourceName, changes, replace }: WantedResource): ConfigAlteration {

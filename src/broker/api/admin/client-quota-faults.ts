@@ -91,7 +91,9 @@ export function entityOf({ entity }: AlterClientQuotasRequestEntry): QuotaEntity
     return invalid('Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId')
   let length = 0
   for (const name of named.values()) length += JSON.stringify(name).length
-  return length > ENTITY_LENGTH_MAX / 2 ? invalid('The names of the client are too long') : named
+  return length > ENTITY_LENGTH_MAX / 2
+    ? invalid('The user name or client id of the quota entity is too long')
+    : named
 }
 
 /** The fault of a change of the quotas of `entity`, or null. To take one away is never wrong. */

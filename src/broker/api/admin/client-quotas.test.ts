@@ -128,7 +128,11 @@ describe('client quotas', () => {
         [RATE, 2],
       ],
     ],
-    ['The names of the client are too long', [['user', 'u'.repeat(20_000)]], [[RATE, 1]]],
+    [
+      'The user name or client id of the quota entity is too long',
+      [['user', 'u'.repeat(20_000)]],
+      [[RATE, 1]],
+    ],
   ])('are refused in Kafka’s words: %s', async (message, entity, quotas) => {
     const rig = await AdminRig.start()
     expect(await alter(rig, [[entity, quotas]])).toEqual([[INVALID_REQUEST, message]])

@@ -102,7 +102,7 @@ async function faultsOf(
 ): Promise<readonly Answered[]> {
   const changeCount = entries.reduce((sum, { ops }) => sum + ops.length, 0)
   if (Math.max(changeCount, entries.length) > CHANGES_MAX) {
-    const errorMessage = `One request changes at most ${CHANGES_MAX} quotas`
+    const errorMessage = `A request can change at most ${CHANGES_MAX} quotas`
     return entries.map(() => ({ errorCode: ERROR_CODES.POLICY_VIOLATION, errorMessage }))
   }
   const turn = new Turn(environment)
@@ -118,7 +118,7 @@ async function faultsOf(
     if (!isAddress(host)) hostNameCount++
     faults[position] =
       hostNameCount > HOST_NAMES_MAX
-        ? invalid(`One request names at most ${HOST_NAMES_MAX} hosts that are no addresses`)
+        ? invalid(`A request can contain at most ${HOST_NAMES_MAX} host names; use IP addresses instead`)
         : await hostFault(host, resolveHost)
   }
   const open = faults.flatMap((fault, position) => (fault === null ? [position] : []))

@@ -15,14 +15,17 @@ export function clusterMemberHandlers({ metadata }: AdminPorts): HandlersFor<Clu
     if (clusterId !== null && clusterId !== image.clusterId)
       return answer(
         ERROR_CODES.INCONSISTENT_CLUSTER_ID,
-        `This is the cluster ${image.clusterId}, the request is for ${quoted(clusterId)}`,
+        `The request is for cluster ${quoted(clusterId)}, but this is cluster ${image.clusterId}`,
       )
-    return answer(ERROR_CODES.UNSUPPORTED_VERSION, 'The voters of this cluster do not change')
+    return answer(
+      ERROR_CODES.UNSUPPORTED_VERSION,
+      'Metadata quorum voters cannot be added or removed manually',
+    )
   }
   return {
     async UnregisterBroker({ brokerId }) {
       if (brokerId === image.nodeId)
-        return answer(ERROR_CODES.INVALID_REQUEST, `Broker ${brokerId} is this one, and runs`)
+        return answer(ERROR_CODES.INVALID_REQUEST, `Cannot unregister broker ${brokerId} while it is running`)
       const outcome = await metadata.submit({ kind: 'unregister-broker', brokerId })
       return 'refused' in outcome
         ? answer(refusalCode(outcome.refused), null)

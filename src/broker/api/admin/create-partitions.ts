@@ -25,7 +25,7 @@ export function createPartitionsHandler(ports: AdminPorts): Handler<'CreateParti
     const twice = repeated(request.topics.map(({ name }) => name))
     for (const name of twice)
       response.results.push(
-        result(name, ERROR_CODES.INVALID_REQUEST, 'The topic name is given more than once'),
+        result(name, ERROR_CODES.INVALID_REQUEST, 'The topic name appears more than once in the request'),
       )
     const topics = request.topics.filter(({ name }) => !twice.has(name))
     const refuseAll = (errorCode: number, message: string | null): void => {
@@ -41,7 +41,7 @@ export function createPartitionsHandler(ports: AdminPorts): Handler<'CreateParti
     else if (wanted > PARTITIONS_PER_REQUEST_MAX)
       refuseAll(
         ERROR_CODES.POLICY_VIOLATION,
-        `One request may not create more than ${PARTITIONS_PER_REQUEST_MAX} partitions`,
+        `A request can create at most ${PARTITIONS_PER_REQUEST_MAX} partitions`,
       )
     else {
       const isStrict = context.apiVersion >= QUOTA_ERROR_SINCE

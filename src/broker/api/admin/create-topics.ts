@@ -44,7 +44,7 @@ export function createTopicsHandler(ports: AdminPorts): Handler<'CreateTopics'> 
     const twice = repeated(request.topics.map(({ name }) => name))
     for (const name of twice)
       response.topics.push(
-        refused(name, ERROR_CODES.INVALID_REQUEST, 'The topic name is given more than once'),
+        refused(name, ERROR_CODES.INVALID_REQUEST, 'The topic name appears more than once in the request'),
       )
     const asked = request.topics.filter(({ name }) => !twice.has(name))
     const excess =
@@ -118,12 +118,12 @@ function excessOf(
   if (partitions > PARTITIONS_PER_REQUEST_MAX)
     return {
       errorCode,
-      message: `One request may not create more than ${PARTITIONS_PER_REQUEST_MAX} partitions`,
+      message: `A request can create at most ${PARTITIONS_PER_REQUEST_MAX} partitions`,
     }
   if (topics.length + partitions + configs > FACTS_PER_REQUEST_MAX)
     return {
       errorCode,
-      message: `Topics, partitions and configurations of one request may not be more than ${FACTS_PER_REQUEST_MAX}`,
+      message: `A request can contain at most ${FACTS_PER_REQUEST_MAX} topics, partitions and configs in total`,
     }
   return null
 }

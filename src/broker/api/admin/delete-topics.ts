@@ -117,11 +117,9 @@ async function sortedOut(
   for (const topic of topics) {
     const { name, topicId } = topic
     if (name !== null && topicId !== ZERO_UUID)
-      refusals.push(
-        result(topic, ERROR_CODES.INVALID_REQUEST, 'A topic is given by its name or its id, not both'),
-      )
+      refusals.push(result(topic, ERROR_CODES.INVALID_REQUEST, 'Specify a topic by name or by id, not both'))
     else if (name === null && topicId === ZERO_UUID)
-      refusals.push(result(topic, ERROR_CODES.INVALID_REQUEST, 'A topic is given neither by name nor by id'))
+      refusals.push(result(topic, ERROR_CODES.INVALID_REQUEST, 'Specify a topic name or a topic id'))
     else {
       const id = name === null ? topicId : metadata.image.topics.get(name)?.id
       const key = id === undefined ? `name ${name}` : `id ${id}`
@@ -134,7 +132,10 @@ async function sortedOut(
   const deletable: NamedTopic[] = []
   for (const group of groups.values()) {
     if (group.length === 1) deletable.push(group[0]!)
-    else refusals.push(result(group[0]!, ERROR_CODES.INVALID_REQUEST, 'The topic is given more than once'))
+    else
+      refusals.push(
+        result(group[0]!, ERROR_CODES.INVALID_REQUEST, 'The topic appears more than once in the request'),
+      )
     if (turn.isOver) await turn.next()
   }
   return { refusals, deletable }

@@ -26,13 +26,13 @@ export function describeClusterHandler(ports: AdminPorts): Handler<'DescribeClus
       return {
         ...response,
         errorCode: ERROR_CODES.MISMATCHED_ENDPOINT_TYPE,
-        errorMessage: 'This endpoint is a broker, the request is for a controller',
+        errorMessage: 'The request is for a controller endpoint, but was sent to a broker endpoint',
       }
     if (request.endpointType !== ENDPOINT.broker)
       return {
         ...response,
         errorCode: ERROR_CODES.UNSUPPORTED_ENDPOINT_TYPE,
-        errorMessage: `There is no endpoint type ${request.endpointType}`,
+        errorMessage: `Unsupported endpoint type ${request.endpointType}`,
       }
     const { brokers: images, nodeId: own } = ports.metadata.image
     const brokersOf = request.includeFencedBrokers ? knownBrokers : reachableBrokers

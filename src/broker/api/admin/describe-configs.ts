@@ -36,7 +36,7 @@ export const ENTRIES_MAX = 400_000
 
 const TOO_MUCH: Described = {
   errorCode: ERROR_CODES.POLICY_VIOLATION,
-  message: `One answer holds about ${ENTRIES_MAX} configurations: ask for fewer resources at a time`,
+  message: `A response is limited to about ${ENTRIES_MAX} configs: request fewer resources at a time`,
 }
 
 /**
@@ -117,24 +117,26 @@ function describe(
         }
       )
     case CONFIG_RESOURCE.logger:
-      if (resourceName === '') return invalid('The number of the broker must not be empty')
+      if (resourceName === '') return invalid('The broker id must not be empty')
       return brokerFault(resourceName, image.nodeId) ?? { entries: loggerEntries(loggers()) }
     case CONFIG_RESOURCE.group:
-      if (resourceName === '') return invalid('The name of the group must not be empty')
+      if (resourceName === '') return invalid('The group id must not be empty')
       return { entries: groupConfigEntries(image.groupConfigs(resourceName), options, image.dynamicConfigs) }
     case CONFIG_RESOURCE.clientMetrics:
-      if (resourceName === '') return invalid('The name of the subscription must not be empty')
+      if (resourceName === '') return invalid('The client metrics subscription name must not be empty')
       return { entries: clientMetricsConfigEntries(image.clientMetrics.get(resourceName) ?? new Map()) }
     default:
-      return invalid(`There is no kind of resource ${resourceType}`)
+      return invalid(`Unknown resource type ${resourceType}`)
   }
 }
 
 /** A broker tells of itself only. */
 function brokerFault(name: string, nodeId: number): Described | null {
   if (!/^-?\d{1,10}$/.test(name))
-    return invalid(`The number of a broker must be whole, it is: ${name.slice(0, 100)}`)
-  return Number(name) === nodeId ? null : invalid(`This is broker ${nodeId}, the request is for ${name}`)
+    return invalid(`The broker id must be an integer, but is: ${name.slice(0, 100)}`)
+  return Number(name) === nodeId
+    ? null
+    : invalid(`The request is for broker ${name}, but was sent to broker ${nodeId}`)
 }
 
 function invalid(message: string): Described {

@@ -69,7 +69,7 @@ function wholeRefusal(electionType: number, timeoutMs: number): Omit<Result, 'pa
   if (electionType !== KINDS.preferred && electionType !== KINDS.unclean)
     return {
       errorCode: ERROR_CODES.INVALID_REQUEST,
-      errorMessage: `There is no kind of election ${electionType}`,
+      errorMessage: `Unknown election type ${electionType}`,
     }
   return timeoutMs <= 0 ? { errorCode: ERROR_CODES.REQUEST_TIMED_OUT, errorMessage: null } : null
 }
@@ -97,10 +97,10 @@ function beginElection(
   const topic = ports.metadata.image.topics.get(name)
   const unknown = ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
   if (topic === undefined)
-    return { partitionId: index, errorCode: unknown, errorMessage: 'There is no such topic' }
+    return { partitionId: index, errorCode: unknown, errorMessage: 'The topic does not exist' }
   const partition = topic.partitions[index]
   if (partition === undefined)
-    return { partitionId: index, errorCode: unknown, errorMessage: 'The topic has no such partition' }
+    return { partitionId: index, errorCode: unknown, errorMessage: 'The partition does not exist' }
   const { leaderId, led } = leadershipOf(ports, topic, partition)
   const [preferred] = partition.replicas
   if (led && (!isPreferred || leaderId === preferred)) return resultOf(index, ERROR_CODES.ELECTION_NOT_NEEDED)

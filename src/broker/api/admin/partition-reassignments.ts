@@ -94,10 +94,9 @@ function reassignment(
   mayChangeFactor: boolean,
 ): Change | Refusal {
   const topic = image.topics.get(name)
-  if (topic === undefined) return [ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, 'There is no such topic']
+  if (topic === undefined) return [ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, 'The topic does not exist']
   const partition = topic.partitions[index]
-  if (partition === undefined)
-    return [ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, 'The topic has no such partition']
+  if (partition === undefined) return [ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, 'The partition does not exist']
   const changeTo = (wanted: readonly number[]): Change => ({
     kind: 'change-replicas',
     topicId: topic.id,
@@ -111,13 +110,13 @@ function reassignment(
   const wrong = (message: string): Refusal => [ERROR_CODES.INVALID_REPLICA_ASSIGNMENT, message]
   if (replicas.length === 0) return wrong('A partition needs at least one replica')
   const unknown = replicas.find((broker) => !image.brokers.has(broker))
-  if (unknown !== undefined) return wrong(`There is no broker ${unknown}`)
+  if (unknown !== undefined) return wrong(`Broker ${unknown} is not registered`)
   if (new Set(replicas).size < replicas.length)
-    return wrong('A broker holds at most one replica of a partition')
+    return wrong('The replica list contains the same broker more than once')
   if (!mayChangeFactor && replicas.length !== partition.replicas.length)
     return [
       ERROR_CODES.INVALID_REPLICATION_FACTOR,
-      `The partition has ${partition.replicas.length} replica(s), and would have ${replicas.length}`,
+      `The reassignment would change the replication factor from ${partition.replicas.length} to ${replicas.length}, which the request does not allow`,
     ]
   return isSameList(replicas, partition.replicas) ? [ERROR_CODES.NONE, null] : changeTo(replicas)
 }

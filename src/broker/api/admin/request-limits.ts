@@ -13,6 +13,6 @@ export function tooManyPartitions(
 ): string | null {
   const count = topics.reduce((sum, { partitions }) => sum + partitions.length, topics.length)
   return count > PARTITIONS_NAMED_MAX
-    ? `One request names at most ${PARTITIONS_NAMED_MAX} topics and partitions`
+    ? `A request can contain at most ${PARTITIONS_NAMED_MAX} topics and partitions`
     : null
 }

@@ -32,12 +32,12 @@ export function updateFeaturesHandler({ advertised, metadata }: AdminPorts): Han
     if (featureUpdates.length > RESOURCES_NAMED_MAX)
       return failed(
         ERROR_CODES.POLICY_VIOLATION,
-        `One request updates at most ${RESOURCES_NAMED_MAX} features`,
+        `A request can update at most ${RESOURCES_NAMED_MAX} features`,
       )
     const { supportedFeatures } = featuresOf(advertised(), Number.POSITIVE_INFINITY, metadata.image)
     for (const update of featureUpdates) {
       const isKnown = supportedFeatures.some(({ name }) => name === update.feature)
-      const fault = isKnown ? kindFault(kindOf(update, apiVersion)) : 'there is no such feature'
+      const fault = isKnown ? kindFault(kindOf(update, apiVersion)) : 'unknown feature'
       if (fault !== null)
         return failed(
           ERROR_CODES.INVALID_UPDATE_VERSION,
@@ -60,5 +60,5 @@ function kindOf({ upgradeType, allowDowngrade }: FeatureUpdate, apiVersion: numb
 }
 
 function kindFault(kind: number): string | null {
-  return kind < UPDATE.upgrade || kind > UPDATE.unsafeDowngrade ? `there is no kind of update ${kind}` : null
+  return kind < UPDATE.upgrade || kind > UPDATE.unsafeDowngrade ? `unknown upgrade type ${kind}` : null
 }

@@ -37,9 +37,9 @@ type Kind = 'consumer' | 'share' | 'streams'
  * Where the API is not advertised at all, some wait for ever.
  */
 const UNSUPPORTED: { readonly [K in Kind]: { readonly errorCode: number; readonly errorMessage: string } } = {
-  consumer: unsupported('Groups of the newer protocol (KIP-848) are not served: use group.protocol=classic'),
-  share: unsupported('Share groups are not served'),
-  streams: unsupported('Streams groups are not served: use group.protocol=classic'),
+  consumer: unsupported('The KIP-848 consumer group protocol is not supported: use group.protocol=classic'),
+  share: unsupported('Share groups are not supported'),
+  streams: unsupported('Streams groups are not supported: use group.protocol=classic'),
 }
 
 /**
@@ -95,10 +95,10 @@ function unsupported(errorMessage: string): { errorCode: number; errorMessage: s
 
 function notThere(kind: Kind, groupId: string): { errorCode: number; errorMessage: string } {
   return groupId === ''
-    ? { errorCode: ERROR_CODES.INVALID_GROUP_ID, errorMessage: 'The name of a group must not be empty' }
+    ? { errorCode: ERROR_CODES.INVALID_GROUP_ID, errorMessage: 'The group id must not be empty' }
     : {
         errorCode: ERROR_CODES.GROUP_ID_NOT_FOUND,
-        errorMessage: `There is no ${kind} group ${quoted(groupId)}`,
+        errorMessage: `The ${kind} group ${quoted(groupId)} does not exist`,
       }
 }
 

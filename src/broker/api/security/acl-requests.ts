@@ -30,11 +30,10 @@ export function ruleOf(creation: CreateAclsRequestCreation): AccessRule | AclOut
   const pattern = PATTERNS.valueOf(creation.resourcePatternType)
   const operation = ACL_OPERATIONS.valueOf(creation.operation)
   const permission = ACL_PERMISSIONS.valueOf(creation.permissionType)
-  if (type === null) return invalid(`A rule can't be for resources of the type ${creation.resourceType}`)
-  if (pattern === null)
-    return invalid(`A rule can't have a pattern of the type ${creation.resourcePatternType}`)
-  if (operation === null) return invalid(`A rule can't be about the operation ${creation.operation}`)
-  if (permission === null) return invalid(`A rule can't have the permission ${creation.permissionType}`)
+  if (type === null) return invalid(`Invalid ACL resource type ${creation.resourceType}`)
+  if (pattern === null) return invalid(`Invalid ACL pattern type ${creation.resourcePatternType}`)
+  if (operation === null) return invalid(`Invalid ACL operation ${creation.operation}`)
+  if (permission === null) return invalid(`Invalid ACL permission type ${creation.permissionType}`)
   const rule: AccessRule = { type, pattern, name, principal, host, operation, permission }
   const fault = ruleFault(rule)
   return fault === null ? rule : invalid(fault)
@@ -44,7 +43,10 @@ export function ruleOf(creation: CreateAclsRequestCreation): AccessRule | AclOut
 export function filterOf(request: DescribeAclsRequest): RuleFilter | AclOutcome {
   const { resourceTypeFilter, patternTypeFilter, operation, permissionType } = request
   const codes = [resourceTypeFilter, patternTypeFilter, operation, permissionType]
-  if (codes.includes(UNKNOWN)) return invalid('A filter needs types, an operation and a permission, or any')
+  if (codes.includes(UNKNOWN))
+    return invalid(
+      'An ACL filter must not have an UNKNOWN resource type, pattern type, operation or permission type',
+    )
   const type = RESOURCES.valueOf(resourceTypeFilter)
   const pattern = FILTER_PATTERNS.valueOf(patternTypeFilter)
   const asked = ACL_OPERATIONS.valueOf(operation)

@@ -28,7 +28,7 @@ const CHANGES_MAX = 10_000
 const FINE: AclOutcome = { errorCode: ERROR_CODES.NONE, errorMessage: '' }
 const DISABLED: AclOutcome = {
   errorCode: ERROR_CODES.SECURITY_DISABLED,
-  errorMessage: 'There is no authorizer on this broker',
+  errorMessage: 'No authorizer is configured on this broker',
 }
 
 /**
@@ -68,7 +68,7 @@ const DISABLED_HANDLERS: HandlersFor<AclApi> = {
 async function create(rules: RuleBook, wanted: readonly (AccessRule | AclOutcome)[]): Promise<AclOutcome[]> {
   const missing = wanted.filter((one) => !('errorCode' in one || rules.has(one))) as AccessRule[]
   if (missing.length > CHANGES_MAX) {
-    const errorMessage = `One request makes at most ${CHANGES_MAX} rules`
+    const errorMessage = `A request can create at most ${CHANGES_MAX} ACLs`
     return wanted.map(() => ({ errorCode: ERROR_CODES.POLICY_VIOLATION, errorMessage }))
   }
   const refusals = await rules.change(missing, true)
@@ -87,7 +87,7 @@ async function remove(
   for (const one of filters) {
     const filter = filterOf(one)
     const meant = 'errorCode' in filter ? filter : await rules.find(filter, room)
-    found.push(meant ?? invalid(`One request takes away at most ${CHANGES_MAX} rules`))
+    found.push(meant ?? invalid(`A request can delete at most ${CHANGES_MAX} ACLs`))
     if (meant !== null && !('errorCode' in meant)) room -= meant.length
     if (turn.isOver) await turn.next()
   }

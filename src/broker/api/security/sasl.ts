@@ -11,7 +11,7 @@ export const saslHandlers: HandlersFor<SaslApi> = {
   SaslHandshake: () => ({ errorCode, mechanisms: [] }),
   SaslAuthenticate: () => ({
     errorCode,
-    errorMessage: 'This listener has no authentication',
+    errorMessage: 'SASL authentication is not enabled on this listener',
     authBytes: Buffer.alloc(0),
     sessionLifetimeMs: 0,
   }),

@@ -118,16 +118,18 @@ function upsertionOf(upsertion: AlterUserScramCredentialsRequestUpsertion): Faul
   const { name, iterations, salt, saltedPassword } = upsertion
   const known = mechanismOf(name, upsertion.mechanism)
   if (typeof known !== 'string') return known
-  if (iterations < ITERATIONS_MIN) return unacceptable(`Fewer than ${ITERATIONS_MIN} iterations`)
-  if (iterations > ITERATIONS_MAX) return unacceptable(`More than ${ITERATIONS_MAX} iterations`)
-  if (saltedPassword.length === 0) return unacceptable('There is no password')
+  if (iterations < ITERATIONS_MIN)
+    return unacceptable(`SCRAM credentials need at least ${ITERATIONS_MIN} iterations`)
+  if (iterations > ITERATIONS_MAX)
+    return unacceptable(`SCRAM credentials can have at most ${ITERATIONS_MAX} iterations`)
+  if (saltedPassword.length === 0) return unacceptable('The salted password must not be empty')
   const keys = scramKeysOf(known, saltedPassword, Buffer.from(salt), iterations)
   return { user: name, keys: [[known, keys]] }
 }
 
 function mechanismOf(name: string, mechanism: number): ScramMechanism | Fault {
-  if (name === '') return unacceptable('The name of a user must not be empty')
-  const errorMessage = `There is no SCRAM mechanism ${mechanism}`
+  if (name === '') return unacceptable('The user name must not be empty')
+  const errorMessage = `Unknown SCRAM mechanism ${mechanism}`
   return (
     SCRAM_MECHANISMS[mechanism - 1] ?? { errorCode: ERROR_CODES.UNSUPPORTED_SASL_MECHANISM, errorMessage }
   )
@@ -136,21 +138,21 @@ function mechanismOf(name: string, mechanism: number): ScramMechanism | Fault {
 function askedTwice(user: string): Fault {
   return {
     errorCode: ERROR_CODES.DUPLICATE_RESOURCE,
-    errorMessage: `The user ${quoted(user)} is asked about twice`,
+    errorMessage: `User ${quoted(user)} appears more than once in the request`,
   }
 }
 
 function alteredTwice(user: string): Fault {
   return {
     errorCode: ERROR_CODES.DUPLICATE_RESOURCE,
-    errorMessage: `The user ${quoted(user)} is changed twice in one request`,
+    errorMessage: `User ${quoted(user)} cannot be altered twice in one request`,
   }
 }
 
 function noSuchUser(user: string): Fault {
   return {
     errorCode: ERROR_CODES.RESOURCE_NOT_FOUND,
-    errorMessage: `There is no user ${quoted(user)} with such a password`,
+    errorMessage: `No matching SCRAM credential exists for user ${quoted(user)}`,
   }
 }
 

@@ -15,7 +15,7 @@ import type { TransactionApiPorts } from './ports.ts'
 const PRODUCERS_MAX = 100_000
 
 const LOOK_AT_CLOCK_EVERY = 64
-const TOO_MANY = `One answer holds about ${PRODUCERS_MAX} producers: ask about fewer partitions at a time`
+const TOO_MANY = `A response is limited to about ${PRODUCERS_MAX} producers: request fewer partitions at a time`
 
 type Described = DescribeProducersResponseTopicPartition
 

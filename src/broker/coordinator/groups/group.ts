@@ -158,7 +158,10 @@ export class Group {
 
   /** Takes a member out; a leader is followed by the oldest member. The caller has answered what it had parked. */
   remove(member: Member): void {
-    assert(member.joinTicket === null && member.syncTicket === null, 'a member leaves nothing parked')
+    assert(
+      member.joinTicket === null && member.syncTicket === null,
+      'a removed group member must have no pending requests',
+    )
     this.members.delete(member.id)
     this.kept.add(-memberBytes(member))
     if (member.instanceId !== null) this.staticMembers.delete(member.instanceId)
@@ -188,7 +191,7 @@ export class Group {
   }
 
   parkJoin(member: Member, ticket: number): void {
-    assert(member.joinTicket === null, 'one JoinGroup of a member is parked')
+    assert(member.joinTicket === null, 'a group member must have at most one pending JoinGroup request')
     member.joinTicket = ticket
     member.isDeserted = false
     this.#joinedCount++
@@ -210,12 +213,12 @@ export class Group {
     const votes = new Map<string, number>()
     for (const member of this.members.values()) {
       const choice = member.protocols.find(({ name }) => this.#supportCount.get(name) === this.members.size)
-      assert(choice !== undefined, 'members share a protocol')
+      assert(choice !== undefined, 'group members must have a protocol in common')
       votes.set(choice.name, (votes.get(choice.name) ?? 0) + 1)
     }
     let winner: string | null = null
     for (const [name, count] of votes) if (winner === null || count > votes.get(winner)!) winner = name
-    assert(winner !== null, 'only a group with members votes')
+    assert(winner !== null, 'a group must have members to select a protocol')
     return winner
   }
 
@@ -272,7 +275,7 @@ export class Group {
   }
 
   #insert(member: Member): void {
-    assert(!this.members.has(member.id), 'a member is added once')
+    assert(!this.members.has(member.id), 'a group member must not be added twice')
     this.members.set(member.id, member)
     this.kept.add(memberBytes(member))
     if (member.instanceId !== null) this.staticMembers.set(member.instanceId, member.id)

@@ -72,7 +72,7 @@ function beginRebalance(
 export function endJoinPhase(group: Group, config: GroupConfig, now: Now, out: Outcome): void {
   if (group.state !== 'PreparingRebalance') return
   const phase = group.joinPhase
-  assert(phase !== null, 'a group that prepares has a join phase')
+  assert(phase !== null, 'a group in PreparingRebalance must have a join phase')
   if (isJoinPhaseOver(phase, group.everybodyJoined, now.monotonicMs)) {
     const extended = extendedJoinPhase(phase, config.initialRebalanceDelayMs, now.monotonicMs)
     if (extended === null) {
@@ -115,7 +115,7 @@ const GENERATION_MAX = 2 ** 31 - 1
 
 function firstJoined(group: Group): Member {
   for (const member of group.members.values()) if (member.joinTicket !== null) return member
-  assert(false, 'somebody has joined')
+  assert(false, 'at least one group member must have joined')
 }
 
 function becomeEmpty(group: Group, now: Now, out: Outcome): void {

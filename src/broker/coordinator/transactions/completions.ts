@@ -89,7 +89,7 @@ export class Completions {
       if (this.#isClosed) return false
       if (DONE.has(error)) {
         if (error !== 'NONE')
-          this.#logger.warn('a transaction marker was not written', { topic, partition, error })
+          this.#logger.warn('failed to write a transaction marker', { topic, partition, error })
         return true
       }
       await this.#pause()

@@ -58,7 +58,7 @@ function encodeRecord(record: TransactionRecord): Buffer {
 function decodeRecord(bytes: Buffer): TransactionRecord {
   const value = decodeVersioned(readTransactionLogValue, VALUE_VERSION, bytes)
   const state = TRANSACTION_STATES[value.transactionStatus]
-  if (state === undefined) throw new MalformedError(`transaction status ${value.transactionStatus}`)
+  if (state === undefined) throw new MalformedError(`unknown transaction status ${value.transactionStatus}`)
   return {
     producerId: value.producerId,
     producerEpoch: value.producerEpoch,

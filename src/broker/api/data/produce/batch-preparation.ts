@@ -96,7 +96,7 @@ export class BatchPreparation {
     if (batch === null) return
     const bytesMax = Math.min(config.messageBytesMax, room.bytesLeft)
     if (batch.length > bytesMax) {
-      const message = `with the codec of its topic the batch has ${batch.length} bytes, where there is room for ${bytesMax}`
+      const message = `the batch is ${batch.length} bytes after recompression with the topic's codec, which exceeds the limit of ${bytesMax} bytes`
       write.refuse({ errorCode: ERROR_CODES.MESSAGE_TOO_LARGE, message })
       return
     }

@@ -72,7 +72,12 @@ export class PartitionWrite implements OffsetWaiter {
       const isGap = appended.errorCode === ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER
       const errorCode = isGap ? partition.refused.reasonFor(batchProducerId(this.batch, 0)) : 0
       if (errorCode !== 0) {
-        this.#answer.fail(response, partition.topic, errorCode, 'a batch that was sent before was refused')
+        this.#answer.fail(
+          response,
+          partition.topic,
+          errorCode,
+          'the batch was rejected because an earlier batch for this partition was rejected',
+        )
         return null
       }
       this.refuse(appended)

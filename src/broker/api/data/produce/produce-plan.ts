@@ -97,7 +97,7 @@ function nameRefusal(
   if (!registry.isInternal(topic)) return null
   return {
     errorCode: ERROR_CODES.INVALID_TOPIC_EXCEPTION,
-    message: `only the broker itself writes to ${topic}`,
+    message: `cannot produce to internal topic ${topic}`,
   }
 }
 
@@ -114,16 +114,17 @@ export function batchRefusal(
   { apiVersion, transactionalId }: ProducePlan,
 ): ProduceRefusal | null {
   const fault = checkProducedBatch(batch, 0, batch.length)
-  if (fault !== null) return { errorCode: FAULT_CODES[fault], message: `record batch refused: ${fault}` }
+  if (fault !== null)
+    return { errorCode: FAULT_CODES[fault], message: `the record batch failed validation (${fault})` }
   if (apiVersion < ZSTD_SINCE && batchCompression(batch, 0) === 'zstd')
     return {
       errorCode: ERROR_CODES.UNSUPPORTED_COMPRESSION_TYPE,
-      message: `zstd needs Produce ${ZSTD_SINCE}`,
+      message: `zstd compression requires Produce version ${ZSTD_SINCE} or later`,
     }
   if (batchProducerId(batch, 0) >= MACHINE_PRODUCER_ID_MIN)
     return {
       errorCode: ERROR_CODES.INVALID_PRODUCER_ID_MAPPING,
-      message: "the producer id is one of the broker's own machines",
+      message: "the producer id is reserved for the broker's built-in services",
     }
   if (transactionalId === null && batchIsTransactional(batch, 0))
     return { errorCode: ERROR_CODES.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message: null }

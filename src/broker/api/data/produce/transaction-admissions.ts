@@ -90,7 +90,7 @@ function refusalOf(error: ErrorName, apiVersion: number): ProduceRefusal | null 
   if (passes)
     return {
       errorCode: ERROR_CODES.NOT_ENOUGH_REPLICAS,
-      message: `the coordinator of the transaction does not say whether the partition is part of it: ${error}`,
+      message: `failed to verify with the transaction coordinator that the partition is in the transaction: ${error}`,
     }
   return { errorCode: ERROR_CODES[error], message: null }
 }
