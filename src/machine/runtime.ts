@@ -97,10 +97,7 @@ export class ReplayFault extends Error {
   readonly offset: number
 
   constructor(offset: number, cause: unknown) {
-    super(
-      `failed to apply log records to the state machine, starting at offset ${offset}: ${String(cause)}`,
-      { cause },
-    )
+    super(`failed to apply log records starting at offset ${offset}: ${String(cause)}`, { cause })
     this.offset = offset
   }
 }
@@ -167,11 +164,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
         ? null
         : new CheckpointCycle(
             () => machine.checkpoint!(),
-            (error) =>
-              options.logger.error(
-                'failed to checkpoint a state machine; its log will keep growing',
-                faultFields(error),
-              ),
+            (error) => options.logger.error('state machine checkpoint failed', faultFields(error)),
             machine.checkpointSizes,
           )
     this.#onDropped = options.onDropped ?? (() => {})

@@ -89,7 +89,7 @@ function patternsFor({ zone, fromMs, patternCount, unit, seed }: Watch): Watched
       const schedule = parseSchedule(pattern.text, { zone, dst }, zones)
       if (!(schedule instanceof ScheduleFault))
         return [{ dst, schedule, nextMs: nextRun(schedule, fromMs - 1) }]
-      if (schedule.message.startsWith('it would never run')) return []
+      if (/^the (pattern|schedule) would never run/.test(schedule.message)) return []
       throw new Error(`${pattern.text}: ${schedule.message}`)
     })
     if (modes.length > 0) found.push({ pattern, modes })

@@ -311,10 +311,7 @@ export class PartitionRegistry {
     for (let from = 0; from < left.length; from += OPENED_AT_ONCE) {
       const some = left.slice(from, from + OPENED_AT_ONCE)
       for (const { topic, partition, topicId } of some) {
-        this.#logger.info('deleting a partition log that is no longer assigned to this broker', {
-          topic,
-          partition,
-        })
+        this.#logger.info('deleting the log of a partition no longer assigned here', { topic, partition })
         assert(!this.#topicsById.has(topicId), 'the logs of an open topic must not be deleted as leftovers')
         this.#producers.delete(logKey(topic, partition))
       }
@@ -441,15 +438,12 @@ export class PartitionRegistry {
   async #cutDamage(log: Log): Promise<void> {
     await log.replica.cutDamage()
     if (log.cleanedEnd !== null) await this.#directory!.keepCleanedEnds()
-    this.#logger.warn(
-      'truncated a corrupt log; this replica cannot become leader until it has fetched the missing records',
-      {
-        topic: log.topic,
-        partition: log.partition,
-        intactToOffset: log.endOffset,
-        missingToOffset: log.replica.claim?.offset,
-      },
-    )
+    this.#logger.warn('truncated a corrupt log; this replica cannot lead until it has caught up', {
+      topic: log.topic,
+      partition: log.partition,
+      intactToOffset: log.endOffset,
+      missingToOffset: log.replica.claim?.offset,
+    })
   }
 
   /** The log of this replica, if it has one. That of another one, which was here before, goes. */

@@ -265,7 +265,7 @@ describe('an effect', () => {
       await settled()
       environment.advance(1_000)
     }
-    expect(lines.filter((line) => line.includes('skipping that input'))).toEqual([
+    expect(lines.filter((line) => line.includes('same input'))).toEqual([
       expect.stringContaining('sequence=1'),
     ])
     const deliveries = target.deliveryCount
@@ -332,7 +332,7 @@ describe('a source record', () => {
         environment.advance(1_000)
         await settled()
       }
-      expect(lines.filter((line) => line.includes('skipping that input'))).toEqual([
+      expect(lines.filter((line) => line.includes('same input'))).toEqual([
         expect.stringContaining('offset=1'),
       ])
       expect(await host.take(0, slice(0, 3, ...records))).toMatchObject({ offset: 1 })
@@ -399,7 +399,7 @@ test('a timer at which the machine throws twice is left alone, and nothing else'
     environment.advance(1_000)
     await settled()
   }
-  expect(lines.filter((line) => line.includes('skipping that input'))).toEqual([
+  expect(lines.filter((line) => line.includes('same input'))).toEqual([
     expect.stringContaining('timer=poison'),
   ])
   expect(lines.filter((line) => line.includes('no such word'))).toHaveLength(2)
@@ -438,9 +438,7 @@ test('a moment at which the machine throws twice is left alone, whatever number 
     environment.advance(1_000)
     await settled()
   }
-  expect(lines.filter((line) => line.includes('skipping that input'))).toEqual([
-    expect.stringContaining('the 0th'),
-  ])
+  expect(lines.filter((line) => line.includes('same input'))).toEqual([expect.stringContaining('the 0th')])
   expect(await host.query('a', { word: 'a' })).toEqual({ count: 1 })
 })
 

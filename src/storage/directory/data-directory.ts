@@ -159,13 +159,7 @@ export class DataDirectory {
         if (lack === null) logger.info('disk space is available again; accepting writes', { path })
         else if (lack === 'no-space')
           logger.error('disk is full; rejecting writes until space is freed', { path: log })
-        else
-          logger.error(
-            'out of file descriptors; rejecting writes until some are released (raise ulimit -n)',
-            {
-              path: log,
-            },
-          )
+        else logger.error('out of file descriptors; rejecting writes (raise ulimit -n)', { path: log })
       }
       const journal = await Journal.open({ fileSystem, environment, health, directory: path })
       const segmentCache = new SegmentCache({ indexBytesMax: INDEX_BYTES_MAX })
@@ -361,13 +355,10 @@ export class DataDirectory {
     if (isThere || this.get(log.topic, log.partition) !== log) return log.checkpoint() ?? undefined
     const failure = new StorageError('io', log.path, 'the active segment file was deleted by another process')
     if (log.replica.hasOtherVoters) throw failure
-    this.#options.logger.error(
-      'the active segment file was deleted and the partition has no other replica; its records will be lost when the broker stops',
-      {
-        path: log.path,
-        reason: failure.message,
-      },
-    )
+    this.#options.logger.error('records will be lost at shutdown: the partition has no other replica', {
+      path: log.path,
+      reason: failure.message,
+    })
   }
 
   /** Ends in order: every log complete, and the journal says so, so that the next start need not scan. */
@@ -482,16 +473,11 @@ async function openPartition(
     },
   })
   const { report } = opened
+  const { fault, outcome, cutBytes: truncatedBytes } = report
   const fields = { topic, partition, endOffset: report.endOffset, scannedBytes: report.scannedBytes }
-  if (report.fault !== null)
-    logger.error('partition log is corrupt', { ...fields, error: report.fault.message })
-  else if (report.outcome === 'cut')
-    logger.warn('truncated an incomplete write at the end of the log', {
-      ...fields,
-      truncatedBytes: report.cutBytes,
-    })
-  else
-    logger.debug('log opened', { ...fields, outcome: report.outcome === 'whole' ? 'intact' : report.outcome })
+  if (fault !== null) logger.error('partition log is corrupt', { ...fields, error: fault.message })
+  else if (outcome === 'cut') logger.warn('truncated an incomplete log write', { ...fields, truncatedBytes })
+  else logger.debug('log opened', { ...fields, outcome: outcome === 'whole' ? 'intact' : outcome })
   return opened
 }
 

@@ -206,10 +206,7 @@ export class Appender {
 
   /** Cuts the files to the log's new end, which is that of `segment`, while paused and drained. */
   async cutFiles(segment: Segment, endOffset: number): Promise<void> {
-    assert(
-      this.#pauses > 0 && !this.#isWriting && !this.#isSyncing,
-      'segment files must not be truncated during a write',
-    )
+    assert(this.#pauses > 0 && !this.#isWriting && !this.#isSyncing, 'log truncated during a write')
     if (!segment.isOnDisk && segment !== this.#segment) {
       // The one before is whole, and is completed as for any other roll before this one is made.
       this.#writtenEnd = endOffset
