@@ -5,6 +5,7 @@ import { createServer } from 'node:net'
 import { freemem, totalmem } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { Environment } from '../src/base/environment.ts'
+import { misparsesEscapedKeys } from '../src/base/json-text.ts'
 import { type Address, formatAddress } from '../src/client/address.ts'
 import { loadBlockDecoder } from '../src/protocol/compression-lz4-block.ts'
 import { crc32cIsNative } from '../src/protocol/crc32c.ts'
@@ -44,7 +45,13 @@ const CLOCK_MS_MIN = 1_704_067_200_000
 const require = createRequire(import.meta.url)
 
 /** Checks the version of Node that runs this. */
-export function checkNode(version: string = process.versions.node): Diagnosis {
+export function checkNode(version = process.versions.node, hasJsonBug = misparsesEscapedKeys()): Diagnosis {
+  if (hasJsonBug)
+    return {
+      check: 'node',
+      verdict: 'advice',
+      what: `Node ${version} has a JSON.parse bug that can corrupt object keys with escape sequences: install the latest release of Node 22, 24 or 26`,
+    }
   const [major = 0, minor = 0] = version.split('.').map(Number)
   const isOld = major < NODE_MIN[0] || (major === NODE_MIN[0] && minor < NODE_MIN[1])
   return isOld

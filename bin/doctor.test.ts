@@ -3,6 +3,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { systemEnvironment } from '../src/base/environment.ts'
+import { misparsesEscapedKeys } from '../src/base/json-text.ts'
 import { nodeFileSystem } from '../src/storage/files/node-file-system.ts'
 import { FakeIo } from '../test/support/fake-io.ts'
 import { loadPackagesExcept } from '../test/support/missing-packages.ts'
@@ -41,7 +42,7 @@ describe('doctor', () => {
   it('looks at a directory that is still to be made, and leaves nothing behind', async () => {
     const { found } = await doctor(join(folder, 'a', 'b'))
     expect(verdictOf(found, 'data directory')).toBe('ok')
-    expect(verdictOf(found, 'node')).toBe('ok')
+    expect(verdictOf(found, 'node')).toBe(misparsesEscapedKeys() ? 'warning' : 'ok')
     expect(verdictOf(found, 'port')).toBe('ok')
     expect(found.map(({ check }) => check)).toEqual(
       expect.arrayContaining(['disk', 'fsync', 'clock', 'memory']),
@@ -91,9 +92,10 @@ describe('doctor', () => {
 
 describe('what would bite', () => {
   it.each([
-    [checkNode('20.18.1'), 'bites'],
-    [checkNode('20.19.0'), 'ok'],
-    [checkNode('26.0.0'), 'ok'],
+    [checkNode('20.18.1', false), 'bites'],
+    [checkNode('20.19.0', false), 'ok'],
+    [checkNode('26.15.1', false), 'ok'],
+    [checkNode('26.10.0', true), 'advice'],
     [checkOpenFiles('Max open files            256                  256                  files'), 'bites'],
     [checkOpenFiles('Max open files            4096                 4096                 files'), 'advice'],
     [checkOpenFiles('Max open files            unlimited            unlimited            files'), 'ok'],

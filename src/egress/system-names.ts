@@ -20,15 +20,17 @@ interface NameSources {
 
 /** Name servers asked by c-ares, which holds no thread, so that one that hangs holds up nobody's files. */
 function nameServers(): NameSources {
-  let resolver = new Resolver(LIMITS)
+  // Created on first use: some builds of c-ares keep a file descriptor open for each resolver.
+  let resolver: Resolver | undefined
   return {
     read: (path) => readFile(path, 'utf8'),
     ask: async (name, family) => {
+      resolver ??= new Resolver(LIMITS)
       try {
         return await (family === 4 ? resolver.resolve4(name) : resolver.resolve6(name))
       } catch (error) {
         // The machine may have other servers by now, which only a new one learns of.
-        if (!isNotThere(error)) resolver = new Resolver(LIMITS)
+        if (!isNotThere(error)) resolver = undefined
         throw error
       }
     },

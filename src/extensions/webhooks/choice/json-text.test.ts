@@ -1,9 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import fc from '../../../../test/support/property.ts'
+import { misparsesEscapedKeys } from '../../../base/json-text.ts'
 import { type JsonPath, valueAt } from './json-path.ts'
 import { isNestedWithin, textsAt } from './json-text.ts'
 
-const NAMES = ['a', 'b', '', '"]}', 'é', '\\']
+// JSON.parse is the oracle here. On Node.js releases where a backslash key corrupts it, that key is left out.
+const NAMES = ['a', 'b', '', '"]}', 'é', misparsesEscapedKeys() ? 'c' : '\\']
 
 /** JSON texts with blanks anywhere, names that come twice, and escapes. */
 const jsonText: fc.Arbitrary<string> = fc.letrec<{ value: string }>((tie) => {

@@ -1,8 +1,8 @@
+import { JSON_DEPTH_MAX } from '../../../base/json-text.ts'
 import { isNestedWithin } from './json-text.ts'
 
 /** The largest value that is parsed, as large as topics take by default. Usual ones take 10 ms then, and ones made to take long 100. */
 const JSON_BYTES_MAX = 1_048_588
-const JSON_DEPTH_MAX = 1_000
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true })
 
