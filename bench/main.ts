@@ -14,6 +14,7 @@ import { prepareRdkafkaPerformance } from './peers/librdkafka.ts'
 import { millrace } from './peers/millrace.ts'
 import type { Contender } from './peers/peer.ts'
 import { chartSvg } from './report/chart.ts'
+import { COMPARISONS, comparisonSvg, withComparisonTable } from './report/comparison.ts'
 import { benchmarkPage, chartFile, partsByHeading } from './report/page.ts'
 import type { SuiteResult } from './report/result.ts'
 import { ResultStore } from './report/result-store.ts'
@@ -70,17 +71,16 @@ const SUITES: readonly Suite[] = [
 const NAMES = SUITES.map(({ name }) => name)
 
 const USAGE = `npm run bench -- [options]
-  --only SUITES    some of ${NAMES.join(',')} (all)
-  --runs N         how often each contender is measured (5)
-  --scale F        less than 1 measures less: a trial of whether it works, not of how fast it is (1)
-  --directory DIR  where the brokers' data go while they are measured (the system's temporary directory)
-  --results DIR    where results are kept, a file for each suite (~/.cache/millrace-bench/results, or trials)
-  --hold-memory G  takes so many GiB while it measures: files are then written to memory that is in use, which a virtual
-                   machine need not get from its host first
-  --without-kafka  measures Millrace alone
-  --tables         measures nothing, and prints the tables of the results that are kept
-  --write          puts the results that are kept into docs/benchmarks.md, with their charts
-  --page FILE      puts them there instead
+  --only SUITES    run only these suites: ${NAMES.join(',')} (default: all)
+  --runs N         number of runs for each broker (default: 5)
+  --scale F        below 1, run a shorter smoke test whose figures are not meaningful (default: 1)
+  --directory DIR  parent of the brokers' data directories (default: the system's temporary directory)
+  --results DIR    directory for the results, one file per suite (default: ~/.cache/millrace-bench/results)
+  --hold-memory G  allocate G GiB during the run, so that a virtual machine reuses pages that it already has
+  --without-kafka  measure only Millrace
+  --tables         print the stored results without measuring
+  --write          update the Kafka comparison tables and charts in docs/benchmarks.md from the stored results
+  --page FILE      write a full report of the stored results to FILE, with our internal targets
 `
 
 const { values } = parseArgs({
@@ -106,12 +106,23 @@ async function main(args: readonly string[]): Promise<void> {
   const results = await store.load(NAMES)
   if (values.tables) for (const result of results) printTables(result)
   const { all, met, unknown } = countVerdicts(results)
-  console.log(`of ${all} bars of the results that are kept, ${met} are met, ${unknown} could not be measured`)
-  const page = values.page ?? (values.write ? join(packageRoot, 'docs/benchmarks.md') : null)
-  if (page === null) return
-  if (values.write && results.some((result) => result.scale < 1))
-    throw new Error('these are trials: name a --page')
-  await writePage(page, results)
+  console.log(`the stored results meet ${met} of ${all} internal targets; ${unknown} could not be measured`)
+  if (values.page !== undefined) await writePage(values.page, results)
+  if (values.write) await updateDocs(results)
+}
+
+async function updateDocs(results: readonly SuiteResult[]): Promise<void> {
+  if (results.some((result) => result.scale < 1))
+    throw new Error('results measured with --scale below 1 cannot be published: use --page FILE')
+  const path = join(packageRoot, 'docs/benchmarks.md')
+  let page = await readFile(path, 'utf8')
+  for (const comparison of COMPARISONS) page = withComparisonTable(page, comparison, results)
+  await writeFile(path, page)
+  for (const comparison of COMPARISONS)
+    await writeFile(
+      join(packageRoot, `docs/images/${comparison.name}.svg`),
+      comparisonSvg(comparison, results),
+    )
 }
 
 function chosenSuites(): Suite[] {

@@ -42,7 +42,7 @@ describe('doctor', () => {
   it('looks at a directory that is still to be made, and leaves nothing behind', async () => {
     const { found } = await doctor(join(folder, 'a', 'b'))
     expect(verdictOf(found, 'data directory')).toBe('ok')
-    expect(verdictOf(found, 'node')).toBe(misparsesEscapedKeys() ? 'warning' : 'ok')
+    expect(verdictOf(found, 'node')).toBe(misparsesEscapedKeys() ? 'warn' : 'ok')
     expect(verdictOf(found, 'port')).toBe('ok')
     expect(found.map(({ check }) => check)).toEqual(
       expect.arrayContaining(['disk', 'fsync', 'clock', 'memory']),

@@ -33,7 +33,7 @@ export interface CurveSeries {
 
 /** A cost over a size, for a chart with a logarithmic x axis. */
 export interface Curve {
-  /** The name of the file: `docs/bench-NAME.svg`. */
+  /** The name of the file: `bench-NAME.svg`, next to the full report. */
   readonly name: string
   readonly title: string
   readonly xTitle: string

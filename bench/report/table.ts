@@ -36,13 +36,13 @@ function showBar({ of, atLeast, atMost }: Bar, unit: string): string {
   return `${subject}${limit}${of === 'ratio' || unit === '' ? '' : ` ${unit}`}`
 }
 
-function showFigures(values: readonly number[]): string {
+export function showFigures(values: readonly number[]): string {
   if (values.length === 0) return '-'
   if (values.length === 1) return show(values[0]!)
   return `${show(median(values))} (${show(Math.min(...values))} to ${show(Math.max(...values))})`
 }
 
-function show(value: number): string {
+export function show(value: number): string {
   const size = Math.abs(value)
   if (size >= 100 || value === 0) return value.toFixed(0)
   if (size >= 10) return value.toFixed(1)
