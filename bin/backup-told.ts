@@ -4,6 +4,11 @@ import { formatDuration } from './time.ts'
 
 const NAMED_MAX = 10
 
+/** Formats a count with a regular noun: "1 backup", "2 backups". */
+export function countText(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
+}
+
 /** A backup as `--json` shows it. */
 export function shownBackup({ sequence, takenAtMs, clusterId, ...rest }: BackupHead): object {
   return {
@@ -27,7 +32,7 @@ export function toldBackup({
   partitionCount,
 }: BackupHead): string {
   const at = new Date(takenAtMs).toISOString()
-  return `created backup ${sequence} at ${at}: ${formatBytes(newBytes)} new, ${formatBytes(byteLength)} total, ${partitionCount} partitions`
+  return `created backup ${sequence} at ${at}: ${formatBytes(newBytes)} new, ${formatBytes(byteLength)} total, ${countText(partitionCount, 'partition')}`
 }
 
 /** The partitions in which a backup is behind the cluster, by name; empty: there are none. */

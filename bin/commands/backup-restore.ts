@@ -5,7 +5,7 @@ import { silentLogger } from '../../src/base/logger.ts'
 import { loadCompression } from '../../src/protocol/compression.ts'
 import { nodeFileSystem } from '../../src/storage/files/node-file-system.ts'
 import { type PlaceOptions, withPlace, withRepository } from '../backup-place.ts'
-import { toldBehind } from '../backup-told.ts'
+import { countText, toldBehind } from '../backup-told.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../exit-code.ts'
 import type { Io } from '../io.ts'
 import { parseDirectory, parseWhole } from '../parse.ts'
@@ -68,7 +68,7 @@ async function backupRestore(
     return EXIT_OK
   }
   io.note(
-    `restored the backup from ${takenAt} as new cluster ${clusterId}: ${topicCount} topics, ${formatBytes(byteLength)} in ${seconds.toFixed(1)} s`,
+    `restored the backup from ${takenAt} as new cluster ${clusterId}: ${countText(topicCount, 'topic')}, ${formatBytes(byteLength)} in ${seconds.toFixed(1)} s`,
   )
   io.note(
     `start the broker with: millrace start --data ${path}${nodeId === 1 ? '' : ` --set node.id=${nodeId}`}`,

@@ -13,7 +13,7 @@ import {
   withPlace,
   withRepository,
 } from '../backup-place.ts'
-import { behindNames, shownBackup, toldBackup, toldBehind } from '../backup-told.ts'
+import { behindNames, countText, shownBackup, toldBackup, toldBehind } from '../backup-told.ts'
 import { type HttpOption, withHttpOption } from '../broker-http.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK } from '../exit-code.ts'
 import type { Io } from '../io.ts'
@@ -105,10 +105,9 @@ async function backupVerify(
   if (json) await io.out(`${JSON.stringify({ ...counts, errors: faults })}\n`)
   else {
     for (const fault of faults) io.note(fault)
-    const outcome =
-      faults.length === 0 ? 'no errors' : `${faults.length} ${faults.length === 1 ? 'error' : 'errors'}`
+    const outcome = faults.length === 0 ? 'no errors' : countText(faults.length, 'error')
     io.note(
-      `verified ${backupCount} backups (${formatBytes(byteLength)} in ${packCount} pack files): ${outcome}`,
+      `verified ${countText(backupCount, 'backup')} (${formatBytes(byteLength)} in ${countText(packCount, 'pack file')}): ${outcome}`,
     )
     const last = partial.at(-1)
     if (last !== undefined) io.note(`partial backups: ${partial.length}; most recent: ${toldBehind(last)}`)
@@ -135,8 +134,8 @@ async function backupPrune(
     }
   })
   if (json) for (const head of gone) await io.out(`${JSON.stringify(shownBackup(head))}\n`)
-  else if (byteLength === null) io.note(`would delete ${gone.length} backups`)
-  else io.note(`deleted ${gone.length} backups and freed ${formatBytes(byteLength)}`)
+  else if (byteLength === null) io.note(`would delete ${countText(gone.length, 'backup')}`)
+  else io.note(`deleted ${countText(gone.length, 'backup')} and freed ${formatBytes(byteLength)}`)
   return EXIT_OK
 }
 

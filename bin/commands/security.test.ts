@@ -41,8 +41,8 @@ it('init makes a broker to which its admin alone can log in, and the files for i
     expect((await say(...ask, join(dir, 'kcat.conf'), 'topic', 'list')).out).toContain('orders')
     const wrong = join(dir, 'wrong')
     writeFileSync(wrong, readFileSync(config, 'utf8').replace(/password="/, 'password="x'))
-    expect((await say(...ask, wrong, 'topic', 'list')).notes).toContain('cannot log in as admin')
-    expect((await say(...ask, '', 'topic', 'list')).notes).toContain('it may want TLS')
+    expect((await say(...ask, wrong, 'topic', 'list')).notes).toContain('cannot authenticate as admin')
+    expect((await say(...ask, '', 'topic', 'list')).notes).toContain('the listener may require TLS')
   } finally {
     await broker.stop()
   }

@@ -54,7 +54,7 @@ it('a token lets its owner in until it is ended, and is renewed by others', asyn
 
 it('says what is wrong', async () => {
   expect((await say('token create --lifetime soon', 'alice', 'a')).notes).toEqual([
-    "error: --lifetime takes a duration such as 12h or 7d: not 'soon'",
+    "error: invalid --lifetime 'soon': expected a duration such as 12h or 7d",
   ])
   const [{ token, password }] = jsonOf(await say('token create --json', 'alice', 'a')) as [
     { token: string; password: string },

@@ -35,9 +35,9 @@ it('tells what stays of a deleted user, and the commands that remove it', async 
   const [first, ...remains] = deleted.notes
   expect([deleted.exitCode, first]).toEqual([0, 'deleted user bob'])
   expect(remains.sort()).toEqual([
+    'leftover ACLs would apply to a new user named bob; to remove: millrace acl remove User:bob',
     'leftover quotas would apply to a new user named bob; to remove: millrace quota set producer_byte_rate=none --name user=bob --default client-id',
     'leftover quotas would apply to a new user named bob; to remove: millrace quota set producer_byte_rate=none request_percentage=none --name user=bob',
-    'leftover ACLs would apply to a new user named bob; to remove: millrace acl remove User:bob',
     'leftover role reader would apply to a new user named bob; to remove: millrace role revoke reader bob',
   ])
   for (const line of remains) expect((await say(line.replace(/^.*: millrace /, ''))).exitCode).toBe(0)
@@ -79,7 +79,7 @@ it('does not delete the user who asks for it, who may be the only one that can m
     await ask('user add bob')
     expect(await ask('user delete bob admin')).toMatchObject({
       exitCode: 2,
-      notes: [expect.stringContaining('you are logged in as admin')],
+      notes: [expect.stringContaining('cannot delete admin while you are logged in as that user')],
     })
     expect((await ask('user list')).out).toMatch(/admin.*bob/s)
   } finally {

@@ -111,7 +111,7 @@ describe('millrace user --files', () => {
     const changed = await admin(`user passwd dave --files ${second} --json`)
     expect(jsonOf(changed)).toEqual([{ user: 'dave', changed: true, files: expect.any(Array) }])
     expect((await sayAs(join(first, 'client.properties'), 'topic list')).notes.join()).toContain(
-      'cannot log in as dave',
+      'cannot authenticate as dave',
     )
     expect((await sayAs(join(second, 'client.properties'), 'topic list')).exitCode).toBe(0)
   })

@@ -114,12 +114,12 @@ it('a schedule goes on when no broker was there for a while, and says how old th
   const words = `backup schedule ${directory}/place --every 50ms --metrics ${metrics} --keep-last 2 --http ${http}`
   const running = run([...words.split(' '), '--bootstrap', `127.0.0.1:${broker.port}`], io)
   const count = (pattern: RegExp) => io.notes.filter((note) => pattern.test(note)).length
-  await until(() => count(/^backup \d+ of/) >= 2)
+  await until(() => count(/^created backup \d+ at/) >= 2)
   await broker.restartInPlace(() =>
     until(() => count(/^backup failed and will be retried: .*; the last successful backup is .* old$/) >= 1),
   )
-  const before = count(/^backup \d+ of/)
-  await until(() => count(/^backup \d+ of/) > before)
+  const before = count(/^created backup \d+ at/)
+  await until(() => count(/^created backup \d+ at/) > before)
   io.interrupt()
   expect(await running).toBe(0)
   expect(readFileSync(metrics, 'utf8')).toMatch(/^millrace_backup_last_timestamp_seconds 1\d{9}\.?\d*$/m)

@@ -188,8 +188,8 @@ it('a listener is not given a certificate that it cannot use', async () => {
   expect(await give(good)).toMatchObject({ errorCode: ERROR_CODES.NONE })
   const errorCode = ERROR_CODES.INVALID_REQUEST
   for (const [path, why] of [
-    ['/nowhere/a.pem', `${name}: there is no file /nowhere/a.pem`],
-    [file('certificate.pem', certificate), 'no key can be read there'],
+    ['/nowhere/a.pem', `${name}: file not found: /nowhere/a.pem`],
+    [file('certificate.pem', certificate), 'no valid private key found'],
     [
       file('other.pem', material.alice.key + certificate),
       'the private key does not match the first certificate',
