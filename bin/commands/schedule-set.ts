@@ -258,7 +258,7 @@ export function scheduleSetCommand(command: Command, wiring: Wiring): void {
   wiring.example(
     command,
     "millrace schedule set report '30 2 * * MON-FRI' --zone Europe/Berlin --topic jobs --value report",
-    'millrace schedule set backup @daily --worker backup --overlap buffer_one --deadline 1h',
+    'millrace schedule set backup @daily --worker backups --overlap buffer_one --deadline 1h',
     'millrace schedule set tidy --after backup --worker backups',
     'millrace schedule set tick @every 10s --topic ticks --misfire skip',
   )

@@ -136,7 +136,7 @@ describe('schedules over HTTP', () => {
   it.each([
     [{ pattern: '75 * * * *' }, 400, 'the minute must be a number from 0 to 59, got 75 (at character 1'],
     [{ zone: 'Europe/Berln' }, 400, 'did you mean Europe/Berlin?'],
-    [{ start: 'tomorrow' }, 400, 'start must be a time such as'],
+    [{ start: 'tomorrow' }, 400, 'start must be a timestamp such as'],
     [{ misfire: { policy: 'never' } }, 400, 'misfire'],
     [{ often: true }, 400, "unknown field 'often'"],
     [{ target: { topic: 'jobz' } }, 409, 'topic jobz does not exist'],
