@@ -165,7 +165,7 @@ it('a secure broker is asked over TLS, by somebody whom it knows', async () => {
 })
 
 it.each([
-  [{ url: 'ftp://127.0.0.1', name: 'a' }, 'url must be an HTTP or HTTPS URL http://127.0.0.1:9644'],
+  [{ url: 'ftp://127.0.0.1', name: 'a' }, 'url must be an HTTP or HTTPS URL, such as http://127.0.0.1:9644'],
   [{ url: '127.0.0.1:9644', name: 'a' }, 'url must be an HTTP or HTTPS URL'],
   [{ url: [], name: 'a' }, 'url must contain at least one broker URL'],
   [

@@ -130,8 +130,8 @@ describe('millrace counter', () => {
     ])
     expect((await say('quantile web words --add 7 --add -7 --at 0,1')).lines).toEqual([
       'QUANTILE     VALUE',
-      '    0  -7.01072',
-      '    1   7.01072',
+      '       0  -7.01072',
+      '       1   7.01072',
     ])
     expect(jsonOf(await say('top web words --count 1 --json'))).toEqual([
       { name: 'words', top: [{ item: 'soup', count: 2, error: 0 }] },

@@ -23,7 +23,9 @@ it('a client makes, changes and checks a limit, and knows the types of all that'
   const { data } = await client.POST('/v1/limit-checks', {
     body: [{ name: 'login', key: 'ann' }, { name: 'x' }],
   })
-  expect(data).toMatchObject({ results: [{ allowed: true, remaining: 1 }, { error: 'there is no limit x' }] })
+  expect(data).toMatchObject({
+    results: [{ allowed: true, remaining: 1 }, { error: 'limit x does not exist' }],
+  })
   const all = await client.GET('/v1/limits')
   expect(all.data.limits[0]!.counts.allowed).toBe(1)
 })
@@ -34,10 +36,10 @@ it('what a broker refuses is an error with all that the problem says', async () 
     .catch((one) => one)
   expect(error).toBeInstanceOf(HttpProblemError)
   expect(error).toMatchObject({
-    message: 'There is no such limit: there is no limit none',
+    message: 'Rate limit not found: limit none does not exist',
     type: 'urn:millrace:problem:not-found',
     status: 404,
-    detail: 'there is no limit none',
+    detail: 'limit none does not exist',
   })
   await client.PUT('/v1/limits/{name}', {
     params: { path: { name: 'one' } },
@@ -46,7 +48,7 @@ it('what a broker refuses is an error with all that the problem says', async () 
   const body = { name: 'one', cost: 2 }
   await expect(client.POST('/v1/limit-checks', { body })).rejects.toMatchObject({
     status: 429,
-    problem: { allowed: false, refused_by: ['one'] },
+    problem: { allowed: false, rejected_by: ['one'] },
   })
 })
 

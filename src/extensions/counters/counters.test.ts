@@ -108,7 +108,7 @@ describe('counters over HTTP', () => {
     ['POST', 'a', [], 'a batch must contain 1 to 1000 increments; got 0'],
     ['POST', 'a%20b', { name: 'a' }, 'a counter namespace must be a valid topic name'],
     ['POST', 'a', { name: '\ud83d' }, 'valid Unicode characters, contain no control characters'],
-    ['GET', 'a/100%', undefined, 'write % as %25'],
+    ['GET', 'a/100%', undefined, 'write a literal % as %25'],
     ['GET', 'a/a?window=soon', undefined, 'window must be a duration'],
     ['GET', `a/${'a'.repeat(201)}`, undefined, 'a counter name must have'],
   ])('that are none are refused with what to do: %s %s %j', async (method, path, body, detail) => {

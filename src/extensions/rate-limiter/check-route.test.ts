@@ -31,7 +31,7 @@ it('where the limiter cannot be asked each limit says what is answered', async (
   expect(await ask({ name: 'strict' })).toMatchObject({
     status: 503,
     headers: { 'retry-after': '1' },
-    body: { detail: `${error}: try again` },
+    body: { detail: `${error}; try again` },
   })
   expect(await ask({ name: 'lenient' })).toMatchObject({ status: 200, body: { allowed: true, error } })
   // What is to be done has not been.

@@ -100,9 +100,11 @@ describe('a connection', () => {
   it('hears of what is not served, of wrong arguments and of faults by errors, and goes on', async () => {
     const { client } = await listening()
     const one = client()
-    expect(await one.say('GET key\r\n', '\r\n')).toMatch(/^-ERR unknown command 'GET': there are SLOW, PING/)
+    expect(await one.say('GET key\r\n', '\r\n')).toMatch(
+      /^-ERR unknown command 'GET'; supported commands: SLOW, PING/,
+    )
     expect(await one.say('SLOW\r\n', '\r\n')).toBe(
-      "-ERR wrong number of arguments for 'SLOW': it takes word\r\n",
+      "-ERR wrong number of arguments for 'SLOW'; expected: word\r\n",
     )
     expect(await one.say('SLOW throws\r\n', '\r\n')).toMatch(/^-ERR internal error while running the command/)
     expect(await one.say('AUTH secret\r\n', '\r\n')).toMatch(/without any password configured/)

@@ -69,7 +69,7 @@ it('a difference shows where all could be seen, else why it could not', async ()
   ])
   const noHistory = [null, null, expect.stringContaining('the namespace has no history')]
   expect(await outcomeOf({ value: 11 }, topicOf([1, 2, 3, 4]))).toEqual(noHistory)
-  const gone = [null, null, expect.stringContaining('are gone')]
+  const gone = [null, null, expect.stringContaining('have been deleted')]
   expect(await outcomeOf({ history: [stretch(1, 0, 1, 0)] }, topicOf([1, 2, 3, 4], 3))).toEqual(gone)
   expect(await outcomeOf({}, topicOf([1, 2, 3, 4], 3))).toEqual(gone)
   const other = [null, null, expect.stringContaining('was deleted')]

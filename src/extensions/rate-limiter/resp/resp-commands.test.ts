@@ -50,8 +50,8 @@ describe('CL.THROTTLE', () => {
 
   it('takes no keys that are no text, of which many would be one', async () => {
     const address = Buffer.of(0xc0, 0xa8, 0xff, 0xfe)
-    await expect(redis.call('CL.THROTTLE', address, 1, 1, 1)).rejects.toThrow('text in UTF-8')
-    await expect(redis.call('LIMIT.CHECK', 'login', address)).rejects.toThrow('text in UTF-8')
+    await expect(redis.call('CL.THROTTLE', address, 1, 1, 1)).rejects.toThrow('a UTF-8 string')
+    await expect(redis.call('LIMIT.CHECK', 'login', address)).rejects.toThrow('a UTF-8 string')
     expect(await throttle('\ufffd', 0, 1, 3600)).toEqual([0, 1, 0, -1, 3600])
   })
 
