@@ -1,12 +1,12 @@
 /** Help paragraphs on the positions that `parseStart` accepts. */
 export const POSITION_HELP: readonly string[] = [
   'A position is one of:',
-  `  beginning, end         the start or end of each partition (also earliest, latest)
+  `  beginning, end         start or end of each partition (also earliest, latest)
   42                     an offset
   +5, -5                 5 after the beginning, or 5 before the end
   90s, 15m, 1h30m, 2d    that long ago
-  2026-01-31T12:00:00Z   a time (without a zone, a date is UTC and a time is local)
-  @1790000000000         Unix time in milliseconds (seconds if 10 digits or fewer)`,
+  2026-01-31T12:00:00Z   a time (no zone: dates are UTC, times are local)
+  @1790000000000         Unix time in milliseconds (seconds if up to 10 digits)`,
 ]
 
 /** Help paragraphs on the input formats of `produce`. */

@@ -1,4 +1,4 @@
-import { Command, CommanderError } from 'commander'
+import { Command, CommanderError, Help } from 'commander'
 import { nearestNames } from '../src/base/options.ts'
 import { BOOTSTRAP, COMMAND_CONFIG } from './command-config.ts'
 import { aclCommands } from './commands/acl.ts'
@@ -93,7 +93,7 @@ export function buildProgram(wiring: Wiring): Command {
   wiring.details(
     program,
     "Run 'millrace help COMMAND' for the options and examples of a command.",
-    'Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 broker unreachable.',
+    'Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 unreachable.',
   )
   wiring.example(
     program,
@@ -106,6 +106,14 @@ export function buildProgram(wiring: Wiring): Command {
 
 function isJson(program: Command): boolean {
   return program.opts<SessionOptions>().json === true
+}
+
+const NAME_COLUMNS = 15
+
+/** Formats a help entry. Commands and arguments get a narrower first column than options, so they wrap less. */
+function formatItem(term: string, termWidth: number, description: string, help: Help): string {
+  const width = term.startsWith('-') ? termWidth : Math.max(NAME_COLUMNS, term.length)
+  return Help.prototype.formatItem.call(help, term, width, description, help)
 }
 
 /** The command without its sub-commands. */
@@ -136,6 +144,7 @@ function rootCommand(io: Io): Command {
     .configureHelp({
       showGlobalOptions: true,
       subcommandTerm: (command) => command.name(),
+      formatItem,
       ...(io.colourOut ? { styleTitle: bold } : {}),
     })
     .configureOutput({

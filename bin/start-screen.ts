@@ -52,7 +52,7 @@ function commandName(variables: Io['variables']): string {
 function httpFact({ http }: RunningBroker, dim: (text: string) => string): string {
   if (http === null) return `off ${dim('(enable it with --http HOST:PORT)')}`
   const url = `http://${formatAddress(dialled(http))}`
-  return `${url}/docs ${dim('(also /health/ready and /metrics)')}`
+  return `${url}/docs, ${url}/health/ready, ${url}/metrics`
 }
 
 /** The ports for rate limits that were asked for. */

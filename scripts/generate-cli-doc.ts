@@ -76,13 +76,18 @@ sasl.password=secret
 Commands that use the HTTP API send the same credentials. They use HTTPS if \`security.protocol\` is \`SSL\` or
 \`SASL_SSL\`, unless the address starts with \`http://\`.`
 
-/** Escapes help text for Markdown, and formats options as code. */
+/** Matches code in help text: backticks, a quoted millrace command, an option or a variable. */
+const CODE = /(`[^`]*`|'millrace [^']*'|(?<![\w-])--(?:set\s[\w.]+=\w+|[a-z][a-z0-9-]*)|\$[A-Z_]+)/
+
+/** Converts help text to Markdown: formats code, and escapes the rest. */
 function prose(text: string): string {
-  const escapeText = (part: string): string =>
-    part.replace(/[\\<*[$]|(?<!\w)_/g, '\\$&').replace(/(?<![\w-])--[a-z][a-z0-9-]*/g, '`$&`')
   return text
-    .split(/(`[^`]*`)/)
-    .map((part, index) => (index % 2 === 0 ? escapeText(part) : part))
+    .split(CODE)
+    .map((part, index) =>
+      index % 2 === 0
+        ? part.replace(/[\\<*[$]|(?<!\w)_/g, '\\$&')
+        : `\`${part.replace(/^[`']|[`']$/g, '')}\``,
+    )
     .join('')
 }
 

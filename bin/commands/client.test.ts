@@ -262,7 +262,7 @@ describe('produce and consume, further', () => {
       exitCode: 1,
       notes: [
         'produced 0 records to roundtrip',
-        expect.stringContaining("line 1 has a 'value' that is neither text"),
+        expect.stringContaining("line 1 has an invalid 'value': expected a string"),
       ],
     })
     expect(await say('produce roundtrip --from-json --key k')).toMatchObject({ exitCode: 2 })

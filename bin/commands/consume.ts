@@ -1,4 +1,4 @@
-import { type Command, InvalidArgumentError } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import { Consumer } from '../../src/client/consumer.ts'
 import { GroupConsumer } from '../../src/client/group-consumer.ts'
 import { jsonRecord } from '../../src/client/json-record.ts'
@@ -292,7 +292,7 @@ export function consumeCommand(program: Command, wiring: Wiring): void {
     .description('read records from topics and print them')
     .option(
       '-o, --from <position>',
-      'position to start at, or a range such as 10-20 or @2h:1h (see below)',
+      'position to start at (see below), or a range such as 10-20',
       'beginning',
     )
     .option('-g, --group <name>', 'join this consumer group, resume from its offsets and commit progress')
@@ -315,7 +315,11 @@ export function consumeCommand(program: Command, wiring: Wiring): void {
       'exit at the current end of each partition instead of waiting for new records',
     )
     .option('--until <position>', 'stop before this position, or at the current end if that comes first')
-    .option('-f, --format <text>', 'output format for each record (see below)', parseFormat, '%v\\n')
+    .addOption(
+      new Option('-f, --format <text>', 'output format for each record, with the tokens below')
+        .argParser(parseFormat)
+        .default('%v\\n', '%v\\n'),
+    )
     .option('--base64', 'with --json, always encode keys, values and header values as base64')
     .option('--read-uncommitted', 'include records from open and aborted transactions')
     .action((topics: string[], options: ConsumeOptions) =>

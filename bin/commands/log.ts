@@ -367,11 +367,13 @@ const CHECK_FINDINGS_HELP = `  damaged   stored data is corrupt or missing; rest
   note      information only`
 const PATH_HELP = 'data directory, partition directory or .log file'
 
+async function localFileSystem(): Promise<FileSystem> {
+  return (await import('../../src/storage/files/node-file-system.ts')).nodeFileSystem
+}
+
 /** The `log` group of commands. */
 export function logCommands(program: Command, wiring: Wiring): void {
   const log = program.command('log').description('inspect, check and repair log files on disk')
-  const fileSystem = async (): Promise<FileSystem> =>
-    (await import('../../src/storage/files/node-file-system.ts')).nodeFileSystem
   const dump = log
     .command('dump')
     .description('print the contents of segment, index, snapshot and journal files')
@@ -383,7 +385,7 @@ export function logCommands(program: Command, wiring: Wiring): void {
     .action((paths: string[], options: DumpOptions) =>
       wiring.local(dump, async (io, json) => {
         try {
-          return await logDump(io, json, await fileSystem(), paths, options)
+          return await logDump(io, json, await localFileSystem(), paths, options)
         } catch (error) {
           throw storageFault(error)
         }
@@ -406,7 +408,9 @@ export function logCommands(program: Command, wiring: Wiring): void {
     .argument('<path>', PATH_HELP)
     .option('--quick', 'check batch framing, CRCs and offsets without decoding records')
     .action((path: string, options: CheckCommandOptions) =>
-      wiring.local(checkCommand, async (io, json) => logCheck(io, json, await fileSystem(), path, options)),
+      wiring.local(checkCommand, async (io, json) =>
+        logCheck(io, json, await localFileSystem(), path, options),
+      ),
     )
   wiring.details(
     checkCommand,
@@ -414,6 +418,10 @@ export function logCommands(program: Command, wiring: Wiring): void {
     CHECK_FINDINGS_HELP,
   )
   wiring.example(checkCommand, 'millrace log check millrace-data')
+  logRepairCommand(log, wiring)
+}
+
+function logRepairCommand(log: Command, wiring: Wiring): void {
   const repair = log
     .command('repair')
     .description('truncate incomplete writes and rebuild indexes (dry run without --yes)')
@@ -425,7 +433,7 @@ export function logCommands(program: Command, wiring: Wiring): void {
     )
     .option('--yes', 'apply the repairs')
     .action((path: string, options: RepairOptions) =>
-      wiring.local(repair, async (io, json) => logRepair(io, json, await fileSystem(), path, options)),
+      wiring.local(repair, async (io, json) => logRepair(io, json, await localFileSystem(), path, options)),
     )
   wiring.details(
     repair,

@@ -117,7 +117,7 @@ describe('a broker that runs', () => {
       await until(() => io.outText !== '')
       return io.outText
     }
-    expect(await asSet({})).toContain('(fsync)')
+    expect(await asSet({})).toContain('fsynced to disk before they are acknowledged')
     expect(await asSet({ durability: 'cached' })).toContain('(durability=cached)')
   })
 
@@ -467,7 +467,7 @@ describe('settings', () => {
         `${wrong}:1: Invalid value x for configuration num.partitions: Not a number of type INT`,
       )
       expect(fault({ set: { 'num.partitions': '1' } })).toBe(
-        `${wrong}:2: listeners: listener.security.protocol.map has no protocol for OTHER`,
+        `${wrong}:2: listeners: listener.security.protocol.map has no protocol for OTHER; add an entry such as OTHER:SASL_SSL`,
       )
       expect(fault({ set: { 'num.partitions': 'y' } })).toMatch(/^Invalid value y for configuration num/)
     })

@@ -210,6 +210,10 @@ export function startCommand(program: Command, wiring: Wiring): void {
         return start(io, json, options, startBroker)
       }),
     )
+  addStartHelp(command, wiring)
+}
+
+function addStartHelp(command: Command, wiring: Wiring): void {
   wiring.details(
     command,
     '--set overrides the other options, which override the --config file. An unknown config name ' +

@@ -110,7 +110,7 @@ test('a topic whose raise was called off with all other moves gets its replicas 
   await cluster.join()
   await cluster.pass(15_000)
   const said = await say('cluster rebalance --cancel')
-  expect(said.notes.join()).toContain('not moved any more: t')
+  expect(said.notes.join()).toContain('cancelled the reassignment of t')
   await cluster.join()
   await cluster.pass(60_000)
   const [described] = jsonOf(await say('partition describe t --json')) as { replicas: number[] }[]
