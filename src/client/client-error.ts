@@ -263,10 +263,7 @@ const ADVICE: Readonly<Record<string, Advice>> = {
     why: 'the SASL mechanism is not enabled on the broker',
     todo: 'use an enabled mechanism',
   },
-  POLICY_VIOLATION: {
-    why: 'the request violates a broker policy',
-    todo: "change the request to comply with the broker's limits and policies",
-  },
+  POLICY_VIOLATION: { why: 'the request violates a broker policy' },
   KAFKA_STORAGE_ERROR: {
     why: 'the broker cannot write to its disk',
     todo: "check the broker's free disk space and its log",

@@ -112,8 +112,11 @@ describe('version negotiation', () => {
   })
 
   it.each([
-    ['HTTP/1.1 400 Bad Request\r\n\r\n', 'speaks HTTP'],
-    ['SSH-2.0-OpenSSH_10.0\r\n', 'sent an invalid frame size of 1397966893 bytes'],
+    ['HTTP/1.1 400 Bad Request\r\n\r\n', 'is an HTTP port'],
+    [
+      'SSH-2.0-OpenSSH_10.0\r\n',
+      'does not appear to be a Kafka listener: it sent an invalid frame size of 1397966893 bytes',
+    ],
     ['\x15\x03\x03\x00\x02\x02\x28', 'the listener requires TLS, but this client connected without TLS'],
   ])('refuses a peer that does not speak the protocol: %j', async (greeting, fault) => {
     const server = createServer((socket) => socket.end(greeting))

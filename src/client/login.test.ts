@@ -98,7 +98,9 @@ describe('a login', () => {
     const broker = await brokerWith(doorOf(plain))
     await expect(connectTo(broker, { ...PLAIN, password: 'x' })).rejects.toMatchObject({
       name: 'SASL_AUTHENTICATION_FAILED',
-      message: expect.stringMatching(/^cannot log in as alice: Authentication failed: Invalid username/),
+      message: expect.stringMatching(
+        /^cannot authenticate as alice: Authentication failed: Invalid username/,
+      ),
       retriable: false,
     })
   })
@@ -148,7 +150,7 @@ describe('a login that ends', () => {
     const connection = await connectTo(broker, PLAIN, false, environment)
     isKnown = false
     environment.advance(10_000)
-    await expect(connection.request('Metadata', METADATA)).rejects.toThrow('cannot log in as alice')
+    await expect(connection.request('Metadata', METADATA)).rejects.toThrow('cannot authenticate as alice')
     expect(connection.closedBy).toMatchObject({ name: 'SASL_AUTHENTICATION_FAILED' })
     expect(broker.requestsOf('Metadata')).toEqual([])
   })

@@ -215,7 +215,7 @@ describe('lent chunks', () => {
   test('the next chunk comes when the last one was kept', () => {
     const splitter = new FrameSplitter()
     splitter.lend(Buffer.from([0, 0, 0, 1]))
-    expect(() => splitter.push(Buffer.from([7]))).toThrow('kept')
+    expect(() => splitter.push(Buffer.from([7]))).toThrow('must be copied')
   })
 })
 

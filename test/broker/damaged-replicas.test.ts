@@ -63,7 +63,7 @@ describe('a replica whose log is found damaged at a start', () => {
       const disk = hurt.broker.fileSystem
       const before = await contentOf(leader.broker.fileSystem)
       await cluster.done(hurt.broker.restartInPlace(() => damage(disk)))
-      expect(hurt.lines.some((line) => line.includes('damaged'))).toBe(true)
+      expect(hurt.lines.some((line) => line.includes('corrupt'))).toBe(true)
       let content = ''
       while (content !== before) {
         await cluster.pass(100)
@@ -96,7 +96,7 @@ describe('a replica whose log is found damaged at a start', () => {
     await isFilled()
     await cluster.pass(1000)
     await cluster.done(hurt!.broker.restartInPlace(async () => disk.unlink((await logFiles(disk))[0]!)))
-    expect(hurt!.lines.some((line) => line.includes('damaged'))).toBe(true)
+    expect(hurt!.lines.some((line) => line.includes('corrupt'))).toBe(true)
     await isFilled()
   }, 30_000)
 })

@@ -45,5 +45,5 @@ it.each([
 ])('the address %s for keys is taken: %s', (url, isTaken) => {
   const take = () => BrokerOptions.from({ 'listener.name.in.sasl.oauthbearer.jwks.endpoint.url': url })
   if (isTaken) take()
-  else expect(take).toThrow('Value must be a URL')
+  else expect(take).toThrow('Value must be an https URL')
 })

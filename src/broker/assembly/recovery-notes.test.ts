@@ -35,7 +35,7 @@ it('a broker tells its log and the audit log once of copies that were made to co
   expect(audited).toEqual([
     expect.objectContaining({
       ...{ event: 'change', api: 'unsafe-recover', user: 'root' },
-      names: ['1970-01-01T00:00:00.000Z', 'orders-0 up to offset 17, without broker 2 and 3'],
+      names: ['1970-01-01T00:00:00.000Z', 'orders-0 up to offset 17, dropped the replica on broker 2 and 3'],
     }),
   ])
 })

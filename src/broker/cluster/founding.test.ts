@@ -125,6 +125,8 @@ it('a member says which broker of the list is in another cluster', async () => {
   void tellStrangers(peers, LIST.split(','), logger)
   await brokers.round()
   expect(lines).toEqual([
-    expect.stringMatching(/^ERROR a broker of peer.initial.brokers is in another cluster address=b3:9093/),
+    expect.stringMatching(
+      /^ERROR a broker listed in peer.initial.brokers belongs to a different cluster address=b3:9093/,
+    ),
   ])
 })

@@ -321,7 +321,7 @@ describe('the configs of all resources', () => {
     expect(outcome).toMatchObject({
       alterations: [
         { errorCode: ERROR_CODES.POLICY_VIOLATION },
-        { errorCode: ERROR_CODES.INVALID_CONFIG, message: expect.stringContaining('from b to a to b') },
+        { errorCode: ERROR_CODES.INVALID_CONFIG, message: expect.stringContaining('b -> a -> b') },
       ],
     })
   })

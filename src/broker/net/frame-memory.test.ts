@@ -64,7 +64,7 @@ test('nothing is used again unless it was asked for', () => {
 test('a part of a buffer is not given back', () => {
   const memory = new FrameMemory({ recycling: true })
   const buffer = memory.take(128 * KIB, 128 * KIB)
-  expect(() => memory.give(buffer.subarray(0, 64 * KIB))).toThrow('whole')
+  expect(() => memory.give(buffer.subarray(0, 64 * KIB))).toThrow('in full')
 })
 
 test('what is given back is poisoned where a test wants that', () => {

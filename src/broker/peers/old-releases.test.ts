@@ -23,6 +23,6 @@ test.each([
     await rig.pass(2000)
     expect(old.peers.isConnected(newer) || recent.peers.isConnected(older)).toBe(false)
     expect(old.events.slice(0, 3)).toEqual([`+${newer}`, `-${newer}`, 'too old'])
-    expect(old.lines.join()).toMatch(`node ${older} is too old: start a newer one`)
+    expect(old.lines.join()).toMatch(`node ${older} runs a release that is too old: start a newer one`)
   },
 )

@@ -319,7 +319,7 @@ describe('a failing disk', () => {
     await log.flushAll()
     fileSystem.onOperation = ({ kind }) => (kind === 'sync' ? 'no-space' : null)
     append(log)
-    await expect(log.flushAll()).rejects.toThrow('space')
+    await expect(log.flushAll()).rejects.toThrow('ENOSPC')
     expect(log.refusal()).toBe('failed')
   })
 })

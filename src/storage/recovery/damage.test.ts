@@ -65,7 +65,7 @@ describe('a log that was found damaged', () => {
           const log = directory.get('t', 0)!
           expect([start, directory.reports[0]!.outcome, log.refusal()]).toEqual([start, 'damaged', 'damaged'])
           expect(log.group.claim!.offset).toBeGreaterThanOrEqual(COUNT)
-          expect(() => startTerm(log, log.replica.hardState.term + 1)).toThrow('damaged')
+          expect(() => startTerm(log, log.replica.hardState.term + 1)).toThrow('corrupt log')
           disk = await ended(directory, disk, ending)
         }
       })

@@ -152,7 +152,7 @@ function alteredTwice(user: string): Fault {
 function noSuchUser(user: string): Fault {
   return {
     errorCode: ERROR_CODES.RESOURCE_NOT_FOUND,
-    errorMessage: `No matching SCRAM credential exists for user ${quoted(user)}`,
+    errorMessage: `No such SCRAM credential for user ${quoted(user)}`,
   }
 }
 
