@@ -28,10 +28,22 @@ const client = await build({
   banner: { js: `/* Holds openapi-fetch:\n${license}*/` },
   logLevel: 'warning',
 })
-await replaceFolder(
-  join(dist, 'bundle'),
-  new Map([...outputFiles, ...client.outputFiles].map(({ path, text }) => [path, oneByteText(text)])),
+const bundle = new Map(
+  [...outputFiles, ...client.outputFiles].map(({ path, text }) => [path, oneByteText(text)]),
 )
+// Swagger UI for /docs. Copying these files (2 MB) spares users the whole package (13 MB) and its telemetry dependency.
+const SWAGGER_UI = [
+  'swagger-ui-bundle.js',
+  'swagger-ui-bundle.js.LICENSE.txt',
+  'swagger-ui.css',
+  'LICENSE',
+  'NOTICE',
+]
+for (const name of SWAGGER_UI) {
+  const contents = await readFile(join(dist, '../node_modules/swagger-ui-dist', name))
+  bundle.set(join(dist, 'bundle/swagger-ui', name), contents)
+}
+await replaceFolder(join(dist, 'bundle'), bundle)
 await replaceFolder(
   join(dist, 'types'),
   await declarationsFrom('index.d.ts', 'consumer/consumer.d.ts', 'http-client/client.d.ts'),

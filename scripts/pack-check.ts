@@ -31,6 +31,8 @@ const broker = await Broker.start({ settings: { 'http.listener': '127.0.0.1:0' }
 const client = createClient(broker.httpUrl)
 await client.PUT('/v1/limits/{name}', { params: { path: { name: 'one' } }, body: { limit: 1, window: '1d' } })
 const { data } = await client.POST('/v1/limit-checks', { body: { name: 'one' } })
+const asset = await fetch(broker.httpUrl + '/docs/swagger-ui.css')
+if (!(await asset.text()).includes('.swagger-ui')) throw new Error('/docs cannot load Swagger UI')
 await broker.close()
 console.log(data.remaining)
 `

@@ -66,7 +66,7 @@ interface HttpShape {
   readonly group?: string
   /** A short imperative title without a final period, such as "List rate limits". */
   readonly summary?: string
-  /** What the operation does, in full sentences (Markdown). The required permission is appended automatically. */
+  /** The description of the operation, in full sentences (Markdown). The required permission is appended automatically. */
   readonly description?: string
   /** Response descriptions by status. Default: the `description` of the schema in `answers`. */
   readonly responses?: Readonly<Record<number, string>>

@@ -10,6 +10,7 @@ const directory = testDirectory(join(packageRoot, 'dist'))
 
 const HELD = [
   /^dist\/bundle\/[\w-]+\.js$/,
+  /^dist\/bundle\/swagger-ui\/(?:swagger-ui[\w.-]+|LICENSE|NOTICE)$/,
   /^dist\/types\/[\w/-]+\.d\.ts$/,
   /^dist\/bin\/millrace\.cjs$/,
   /^deploy\/[\w.]+$/,
@@ -25,7 +26,12 @@ test('the package holds what is run, the types of what it exports, and the docs'
   const paths = files.map(({ path }) => path)
   expect(paths.filter((path) => !HELD.some((pattern) => pattern.test(path)))).toEqual([])
   expect(paths).toEqual(
-    expect.arrayContaining(['dist/bundle/index.js', 'dist/types/index.d.ts', 'README.md']),
+    expect.arrayContaining([
+      'dist/bundle/index.js',
+      'dist/bundle/swagger-ui/swagger-ui-bundle.js',
+      'dist/types/index.d.ts',
+      'README.md',
+    ]),
   )
   expect(paths.filter((path) => path.startsWith('dist/types/')).length).toBeLessThan(32)
 })
