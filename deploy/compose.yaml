@@ -1,5 +1,6 @@
 # Three brokers on one machine: docker compose -f deploy/compose.yaml up --build --wait
-# Programs on this machine find them at 127.0.0.1:9092, 9093 and 9094, containers of the same network at broker-1:19092 and so on.
+# Clients on the host connect to 127.0.0.1:9092, 9093 and 9094.
+# Containers on the same network connect to broker-1:19092, broker-2:19092 and broker-3:19092.
 name: millrace
 
 x-broker: &broker

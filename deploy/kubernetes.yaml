@@ -1,4 +1,5 @@
-# Three brokers in Kubernetes: kubectl apply -k deploy. docs/operations/deployment.md tells how to change it.
+# Three brokers in Kubernetes: kubectl apply -k deploy
+# See docs/operations/deployment.md for scaling, TLS and authentication.
 apiVersion: v1
 kind: Service
 metadata:
@@ -6,7 +7,8 @@ metadata:
   labels:
     app.kubernetes.io/name: millrace
 spec:
-  # Each broker has a name of its own (millrace-0.millrace), from before it is ready: brokers find each other by it.
+  # A headless service gives each broker a DNS name, such as millrace-0.millrace. The names must resolve
+  # before the pods are ready, because brokers use them to form the cluster.
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
@@ -40,7 +42,7 @@ metadata:
 spec:
   serviceName: millrace
   replicas: 3
-  # A new cluster begins when all are there.
+  # Start all pods together: a new cluster forms only when every broker in --peers is running.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -89,14 +91,14 @@ spec:
               containerPort: 9192
             - name: http
               containerPort: 9644
-          # A long recovery is live and not ready.
+          # The liveness probe also passes during a long log recovery, so the pod is not restarted.
           livenessProbe:
             httpGet:
               path: /health/live
               port: http
             periodSeconds: 10
             failureThreshold: 6
-          # A rolling update goes on to the next broker when this one has caught up.
+          # A rolling update restarts the next broker only after this one has caught up.
           readinessProbe:
             httpGet:
               path: /health/caught-up
