@@ -38,7 +38,7 @@ it('without such an option a broker sends nothing to its own network', async () 
   expect(await system.port.sender!.problemOf('https://8.8.8.8/')).toBeNull()
   await broker.stop()
   await expect(MemoryBroker.start({ 'egress.allowed.networks': '10/8' })).rejects.toThrow(
-    '10/8 is no network',
+    '10/8 is not a CIDR network',
   )
 })
 

@@ -68,7 +68,9 @@ it.skipIf(go.command === null)(
   { timeout: COLD_MS },
   async (context) => {
     const options = await orSkip(fetchGoClient(), context)
-    const { stdout } = await run('go', ['run', saveProgram('main.go')], { ...options, timeoutMs: COLD_MS })
+    // Without optimization and debug information, the first build is much faster.
+    const args = ['run', '-gcflags=all=-N -l -dwarf=false', saveProgram('main.go')]
+    const { stdout } = await run('go', args, { ...options, timeoutMs: COLD_MS })
     expect(stdout).toBe(expected)
   },
 )

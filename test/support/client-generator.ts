@@ -7,7 +7,7 @@ import { packageRoot } from './package-root.ts'
 
 const ARTIFACT = 'org.openapitools:openapi-generator-cli'
 const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'millrace-interop')
-const FRANZ_GO_VERSION = 'v1.20.5'
+const FRANZ_GO_VERSION = 'v1.22.4'
 const FETCH_MS = 60_000
 const JAVA_MS = 120_000
 /** Half of the time of a short program of Java goes to a compiler that is meant for long ones. */

@@ -151,8 +151,11 @@ describe('webhooks over HTTP', () => {
     [{ dead_letter: 'orders' }, 'set dead_letter to a different topic'],
     [{ secret: 'short' }, 'invalid webhook secret: use whsec_'],
     [{ headers: { Host: 'inside' } }, 'header Host is reserved'],
-    [{ rate_limit: { limit: 5, window: 'often' } }, 'rate_limit: window must be a length'],
-    [{ rate_limit: { limit: 5, window: '1m', zone: 'Asia/Tokyo' } }, 'rate_limit: zone goes with'],
+    [{ rate_limit: { limit: 5, window: 'often' } }, 'rate_limit: window must be a duration'],
+    [
+      { rate_limit: { limit: 5, window: '1m', zone: 'Asia/Tokyo' } },
+      'rate_limit: zone requires a calendar window',
+    ],
     [{ tls: { certificate: 'mine' } }, 'tls.certificate must be PEM'],
     [{ tls: { ca: '-----BEGIN mine' } }, 'tls.ca does not contain a valid PEM certificate'],
     [{ tls: { certificate: SENDER_CERTIFICATE, key: RECEIVER_KEY } }, 'tls.key does not match'],

@@ -297,7 +297,10 @@ describe('settings', () => {
     [{ headers: { a: '' } }, 'printable ASCII'],
     [{ headers: { a: 'x', A: 'y' } }, 'more than once'],
     [{ headers: { a: 'x'.repeat(9_000) } }, '8192 bytes'],
-    [{ headers: Object.fromEntries(Array.from({ length: 51 }, (_, n) => [`a${n}`, 'x'])) }, '50 headers'],
+    [
+      { headers: Object.fromEntries(Array.from({ length: 51 }, (_, n) => [`a${n}`, 'x'])) },
+      '50 custom headers',
+    ],
   ])('%j', (settings, problem) => {
     if (problem === null) expect(settingsProblem(settings)).toBeNull()
     else expect(settingsProblem(settings)).toContain(problem)
