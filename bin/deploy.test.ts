@@ -36,7 +36,7 @@ function optionsOf(words: readonly string[]): BrokerOptions {
   return brokerOptionsOf(settings)
 }
 
-const FOUNDERS = 'peer.founders'
+const FOUNDERS = 'peer.initial.brokers'
 
 describe('the files in deploy/', () => {
   it('start three brokers of one cluster by Compose', () => {

@@ -31,7 +31,7 @@ export async function nearNames(cluster: Cluster, subject: Subject): Promise<str
 export async function withNearNames(cluster: Cluster, error: unknown): Promise<unknown> {
   if (!(error instanceof KafkaError) || !NOT_FOUND.has(error.name) || error.subject === null) return error
   const near = await nearNames(cluster, error.subject)
-  return near === null ? error : error.advising(near)
+  return near === null ? error : error.withHint(near)
 }
 
 async function knownNames(cluster: Cluster, { kind, name }: Subject): Promise<string[]> {

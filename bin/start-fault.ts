@@ -52,7 +52,7 @@ function storageFault(error: StorageError, directory: string): string {
     case 'mismatch':
       return `${error.message} (the data directory belongs to another broker: choose a different one with --data)`
     case 'corrupt':
-      return `${error.message} (the data is corrupt: run 'millrace log check', restore a backup, or start with an empty --data directory)`
+      return `${error.message} (the data is corrupt: run 'millrace log check', restore a backup or, in a cluster, start with an empty --data directory and --join)`
     default:
       return (isSystemError(error.cause) ? directoryFault(error.cause, directory) : null) ?? error.message
   }

@@ -113,7 +113,8 @@ const EMPTY: FileSettings = { values: new Map(), places: new Map(), ignored: [] 
 /** The settings of the command line, and those that hold where nobody says anything. */
 function ownSettings(options: SettingsOptions, file: ReadonlyMap<string, string>): Map<string, string> {
   const settings = new Map<string, string>()
-  const has = (...names: string[]): boolean => names.some((name) => file.has(name))
+  const has = (...names: string[]): boolean =>
+    names.some((name) => file.has(name) || options.set?.[name] !== undefined)
   if (options.data !== undefined || !has('log.dirs', 'log.dir'))
     settings.set('log.dirs', resolve(options.data ?? DATA_DEFAULT))
   if (options.listen !== undefined || !has('listeners'))

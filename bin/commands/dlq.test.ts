@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { type Environment, systemEnvironment } from '../../src/base/environment.ts'
 import { MemoryBroker } from '../../test/support/memory-broker.ts'
 import { jsonOf, sayTo } from '../../test/support/say.ts'
 
@@ -174,9 +175,21 @@ describe('dlq redrive', () => {
 
   it('is ended by another run, and each record goes once', async () => {
     await say('produce billing.dlq --from-json', letter('1', 'no', 1), letter('2', 'no', 2))
-    const first = say('dlq redrive billing.dlq --rate 1')
+    // With a frozen clock, --rate 1 pauses for exactly 1 s after a record. That pause lasts until the second run ends.
+    let endPause = (): void => {}
+    const pause = new Promise<void>((resolve) => {
+      endPause = resolve
+    })
+    const environment: Environment = {
+      ...systemEnvironment,
+      monotonicMs: () => 0,
+      setTimer: (ms, callback) =>
+        systemEnvironment.setTimer(ms, ms === 1_000 ? () => void pause.then(callback) : callback),
+    }
+    const first = sayTo(broker.port, 'dlq redrive billing.dlq --rate 1', { environment })
     while ((await valuesIn('billing.retry')).length === 0);
     expect(await say('dlq redrive billing.dlq')).toMatchObject({ notes: ['sent 1 record to billing.retry'] })
+    endPause()
     const { exitCode, notes } = await first
     expect([exitCode, notes.at(-1)]).toEqual([
       1,

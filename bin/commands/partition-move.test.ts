@@ -75,7 +75,8 @@ it('partition move tells what is under way, and takes it back', async () => {
   expect((await say('partition move held --cancel')).notes).toEqual([
     'cancelled the reassignment of held [0]',
   ])
-  expect(await replicasOf('held')).toEqual([[1]])
+  // The added replica is removed only after the leader has confirmed that it is not a voter.
+  await expect.poll(() => replicasOf('held'), { timeout: 20_000 }).toEqual([[1]])
   expect((await say('partition move')).notes).toEqual(['no reassignments in progress'])
 })
 

@@ -40,9 +40,7 @@ describe('profile', () => {
 
   it('says why the broker refuses', async () => {
     const options = { http: [broker.broker.http!], seconds: 301, output: join(folder, 'refused') }
-    await expect(profile(new FakeIo(), false, 'cpu', options)).rejects.toThrow(
-      /The request is malformed: .*seconds/,
-    )
+    await expect(profile(new FakeIo(), false, 'cpu', options)).rejects.toThrow(/Invalid request: .*seconds/)
     expect(existsSync(options.output)).toBe(false)
   })
 

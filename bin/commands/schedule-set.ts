@@ -179,14 +179,6 @@ function objectOf(line: string, place: string): object {
 
 /** The `schedule set` command, of which `command` has the name and the options of all its like. */
 export function scheduleSetCommand(command: Command, wiring: Wiring): void {
-  const misfire = new Option(
-    '--misfire <policy>',
-    'how to catch up on runs missed while no broker was available (default: fire_once)',
-  ).choices(MISFIRE_POLICIES)
-  const overlap = new Option(
-    '--overlap <policy>',
-    'what to do if a run is due while the previous run is unfinished (default: skip)',
-  ).choices(OVERLAP_POLICIES)
   withTimesOptions(withZoneOption(command))
     .description('create or replace a schedule')
     .option('--topic <name>', 'write a record to this topic on each run')
@@ -204,7 +196,7 @@ export function scheduleSetCommand(command: Command, wiring: Wiring): void {
       'add a header to the record that each run writes; repeatable',
       collectPair,
     )
-    .addOption(misfire)
+    .addOption(misfireOption())
     .option(
       '--misfire-window <duration>',
       'with --misfire window: catch up only on runs that are at most this late (default: 366d)',
@@ -215,7 +207,7 @@ export function scheduleSetCommand(command: Command, wiring: Wiring): void {
       'maximum number of missed runs to catch up on (default: 100)',
       parseCount,
     )
-    .addOption(overlap)
+    .addOption(overlapOption())
     .option(
       '--priority <number>',
       'run priority from 0 to 9; workers receive higher priorities first (default: 0)',
@@ -250,6 +242,20 @@ export function scheduleSetCommand(command: Command, wiring: Wiring): void {
         return scheduleSet(io, json, id, pattern, options)
       }),
     )
+  addScheduleSetHelp(command, wiring)
+}
+
+function misfireOption(): Option {
+  const help = 'how to catch up on runs missed while no broker was available (default: fire_once)'
+  return new Option('--misfire <policy>', help).choices(MISFIRE_POLICIES)
+}
+
+function overlapOption(): Option {
+  const help = 'what to do if a run is due while the previous run is unfinished (default: skip)'
+  return new Option('--overlap <policy>', help).choices(OVERLAP_POLICIES)
+}
+
+function addScheduleSetHelp(command: Command, wiring: Wiring): void {
   wiring.details(
     command,
     'The pattern is a cron expression, or a shorthand such as @daily, @every 90m, @at <time> or @manually. Quote it so that the shell does not expand *. With --after, omit the pattern.',

@@ -371,6 +371,12 @@ describe('settings', () => {
     expect(told({ peer: { host: '', port: 9644 } })).not.toHaveProperty(['http.listener'])
   })
 
+  it('use the data directory given by --set log.dir', () => {
+    const settings = told({ set: { 'log.dir': '/d' } })
+    expect(settings).toMatchObject({ 'log.dir': '/d' })
+    expect(Object.keys(settings)).not.toContain('log.dirs')
+  })
+
   it('come from the file, over it from the options, over those from --set', () => {
     expect(told({ config: file })).toEqual({
       listeners: 'PLAINTEXT://a:1',

@@ -35,7 +35,8 @@ export function checkName(path: string): Finding[] {
   const bad =
     parts.find((part) => !/^[a-z0-9]+(?:-[a-z0-9]+)*$/.test(part)) ??
     (/^[a-z0-9]+(?:-[a-z0-9]+)*(?:\.[a-z0-9]+)*$/.test(file) ? undefined : file)
-  if (bad === undefined) return []
+  // Code hosts show a folder's README.md as its index.
+  if (bad === undefined || bad === 'README.md') return []
   return [{ path, line: 1, rule: 'file-name', message: `${bad} is not kebab-case` }]
 }
 

@@ -93,14 +93,14 @@ export function treatment(definition: OptionDefinition): 'honoured' | 'accepted'
   return definition.accepted === undefined ? 'honoured' : 'accepted'
 }
 
-/** An error that lists all that is wrong with settings, for whoever wrote them. */
+/** Thrown when broker settings are invalid. `errors` has one message for each problem found. */
 export class OptionsError extends Error {
   override readonly name = 'OptionsError'
-  readonly faults: readonly string[]
+  readonly errors: readonly string[]
 
-  constructor(faults: readonly string[]) {
-    super(faults.join('; '))
-    this.faults = faults
+  constructor(errors: readonly string[]) {
+    super(errors.join('; '))
+    this.errors = errors
   }
 }
 

@@ -8,7 +8,7 @@ afterEach(() => Promise.all(brokers.splice(0).map((broker) => broker.stop())))
 it('three brokers that are started together with the same list are one cluster, and stay it', async () => {
   const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
   const started = addresses.map((address) =>
-    MemoryBroker.start({ 'peer.listener': address, 'peer.founders': addresses.join(',') }),
+    MemoryBroker.start({ 'peer.listener': address, 'peer.initial.brokers': addresses.join(',') }),
   )
   brokers.push(...(await Promise.all(started)))
   const clusterIds = (): Set<string> => new Set(brokers.map(({ broker }) => broker.clusterId))

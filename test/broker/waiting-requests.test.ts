@@ -20,7 +20,7 @@ beforeAll(async () => {
   broker = await MemoryBroker.start({
     'socket.request.max.bytes': String(MIB),
     'queued.max.request.bytes': String(MIB),
-    'waiting.max.request.bytes': '100000',
+    'queued.max.waiting.request.bytes': '100000',
     'group.initial.rebalance.delay.ms': '600000',
     'offsets.topic.num.partitions': '1',
   })

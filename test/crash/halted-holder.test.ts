@@ -66,8 +66,8 @@ it.each([true, false])(
       while (lines().length < WAYS.length * ROUNDS) await holder.nextLine()
       expect(new Set(lines())).toEqual(
         new Set([
-          ...['kafka POLICY_VIOLATION', 'http record-refused'],
-          ...['counter fence-out-of-date', 'schedule fence-out-of-date'],
+          ...['kafka POLICY_VIOLATION', 'http record-rejected'],
+          ...['counter fence-stale', 'schedule fence-stale'],
         ]),
       )
       expect(await state()).toEqual(before)

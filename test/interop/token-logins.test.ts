@@ -44,7 +44,8 @@ it('kafkajs logs in by a signed token, and not by one for another service', asyn
     }).admin()
     try {
       await admin.connect()
-      return await admin.listTopics()
+      // The broker creates its audit topic in the background.
+      return (await admin.listTopics()).filter((topic) => topic !== '__audit')
     } finally {
       await admin.disconnect()
     }

@@ -20,7 +20,7 @@ import type { Security } from './security.ts'
 /**
  * The size of the send buffer. With less the sender is woken too often; with what the kernel allows by itself, 4 MiB, so
  * much is under way that it has left the processor's caches when the reader comes to it: two thirds of the throughput
- * (docs/benchmarks.md).
+ * (bench/where-the-time-goes.md).
  */
 const SEND_BUFFER_BYTES = 262_144
 
@@ -35,7 +35,7 @@ export async function openListeners(
   const { options, environment, logger, descriptors } = settings
   const budget = new ByteBudget(options.requestMemoryBytes)
   const unread = new UnreadAnswers(options.get('queued.max.response.bytes'))
-  const waiting = new ByteAccount(options.get('waiting.max.request.bytes'))
+  const waiting = new ByteAccount(options.get('queued.max.waiting.request.bytes'))
   const sender = new RegionSender(loadKernelCalls())
   const memory = new FrameMemory({ recycling: true })
   const connectionsMax = dynamicNumber('max.connections', options, metadata)
@@ -66,7 +66,7 @@ export async function openListeners(
         logger,
         frameBytesMax: options.get('socket.request.max.bytes'),
         idleMsMax: options.get('connections.max.idle.ms'),
-        silentMsMax: options.get('connections.max.silent.ms'),
+        silentMsMax: options.get('connections.first.byte.timeout.ms'),
         get connectionsMax() {
           return connectionsMax()
         },

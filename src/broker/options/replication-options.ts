@@ -21,12 +21,12 @@ export const replicationOptions = {
     'Maximum rate of moving replicas between data directories, in bytes per second.',
     { min: 0, dynamic: true, accepted: ONEDIR },
   ),
-  'replica.catchup.bytes.per.second': long(
+  'replica.copy.bytes.per.second': long(
     '41943040',
     'Total rate at which out-of-sync followers catch up from this broker after a reassignment or an outage, in bytes per second, on top of new writes. Applies when no Kafka replication throttle is set. In-sync followers are never throttled.',
     { min: 1, own: true, dynamic: true },
   ),
-  'replica.catchup.partitions.max': int(
+  'replica.copy.partitions.max': int(
     '8',
     'Maximum number of partitions that a broker replicates to out-of-sync followers at the same time. Other partitions wait.',
     { min: 1, own: true, dynamic: true },

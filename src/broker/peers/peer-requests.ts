@@ -244,6 +244,7 @@ function bodyIn(bytes: Buffer): unknown {
   }
 }
 
+/** The error for a request that was never sent, so the caller can safely retry it. */
 export function unreachable(name: string): PeerRequestError {
   return new PeerRequestError(
     'unreachable',

@@ -8,7 +8,7 @@ import { Flushes } from './flushes.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentFile } from './segment-file.ts'
 
-/** Bounds of one write: IOV_MAX of Linux, and less than the 2 MiB from which on the page cache takes huge pages (docs/benchmarks.md). */
+/** Bounds of one write: IOV_MAX of Linux, and less than the 2 MiB from which on the page cache takes huge pages (bench/where-the-time-goes.md). */
 const GROUP_BATCHES_MAX = 1024
 const GROUP_BYTES_MAX = 1048576
 /** Smallest write that is made while a sync runs: less waits for it to end, and grows into one write, which is synced with it where that does. */

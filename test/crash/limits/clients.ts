@@ -13,7 +13,7 @@ const LOOKS_MAX = 1_000
 const LOOK_CHANCE = 0.1
 const DELETE_CHANCE = 0.2
 const COST_MAX = 9
-const ANSWER_LOST = 'urn:millrace:problem:idempotency-key-answer-lost'
+const ANSWER_LOST = 'urn:millrace:problem:idempotency-key-response-lost'
 const BURST = 1_000_000_000
 /** A limit that gives back next to nothing while this runs. */
 const USED = { algorithm: 'token_bucket', limit: 1, window: '366d', burst: BURST }
