@@ -34,7 +34,7 @@ export interface PartialOption {
 export function withPartialOption(command: Command): Command {
   return command.option(
     '--partial',
-    'do not fail on offline or unreadable partitions; the backup keeps their previously copied records',
+    'do not fail the backup on offline or unreadable partitions; keep their records from earlier backups',
   )
 }
 
@@ -106,7 +106,10 @@ export function lockStore(
   const startMs = io.environment.monotonicMs()
   let isTold = false
   return store.lock(holder, patienceMs, (message) => {
-    if (isStopped()) throw new CliError('interrupted while waiting for the backup repository lock')
+    if (isStopped())
+      throw new CliError(
+        'interrupted while waiting for the backup repository lock, which another process holds',
+      )
     if (isTold || io.environment.monotonicMs() - startMs < TOLD_MS) return
     isTold = true
     io.note(`waiting for the backup repository lock: ${message}`)

@@ -119,6 +119,6 @@ function checkHosts(path: string, certificate: X509Certificate, hosts: readonly 
   const missing = hosts.filter((host) => !isFor(host))
   if (missing.length > 0)
     throw new CliError(
-      `the certificate ${path} is not valid for ${missing.join(' and ')}; delete it and run this command again with a --host for every host name`,
+      `the certificate ${path} is not valid for ${missing.join(' and ')}; delete it and run 'millrace security init' again with a --host for every host name`,
     )
 }

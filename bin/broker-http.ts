@@ -2,7 +2,7 @@ import { type Command, InvalidArgumentError } from 'commander'
 import { formatAddress, parseBootstrap } from '../src/client/address.ts'
 import { SecurityError } from '../src/client/client-error.ts'
 import { connectionBroke } from '../src/client/socket.ts'
-import { BOOTSTRAP, commandConfigOf } from './command-config.ts'
+import { BOOTSTRAP, commandConfigOf, securityAdvice } from './command-config.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_UNREACHABLE, EXIT_USAGE } from './exit-code.ts'
 import { HttpAccess } from './http-access.ts'
 import type { Io } from './io.ts'
@@ -33,7 +33,7 @@ export function withHttpOption(command: Command): Command {
 /** Adds the options of a command that changes something, by which nothing is where another has been given a lock meanwhile. */
 export function withLockOptions(command: Command): Command {
   return command
-    .option('--lock <name>', 'fail if your fencing token (--token) for this lock is stale')
+    .option('--lock <name>', 'fail if your fencing token (--token) for this distributed lock is stale')
     .option('--token <number>', 'your fencing token for the lock given with --lock', parseCount)
 }
 
@@ -106,7 +106,7 @@ export class BrokerHttp {
         const fault = cause === null ? null : connectionBroke(asked, cause, { sent: false })
         if (fault instanceof SecurityError)
           throw new CliError(
-            `${fault.message} (check the ssl.* settings in the --command-config file)`,
+            `${fault.message} (${securityAdvice(this.#io, 'the ssl.* settings')})`,
             EXIT_UNREACHABLE,
           )
         if (error instanceof CliError) throw error
@@ -202,7 +202,7 @@ export class BrokerHttp {
       throw new CliError(
         `the HTTP server at ${this.address} did not return JSON: check that it is a Millrace broker`,
       )
-    return { status: response.status, isOk: response.ok, body }
+    return { status: response.status, isOk: response.ok, body, sentCredentials: this.#access.hasCredentials }
   }
 }
 
@@ -211,12 +211,17 @@ export interface JsonResponse {
   readonly status: number
   readonly isOk: boolean
   readonly body: object
+  /** Whether the request carried credentials. */
+  readonly sentCredentials?: boolean
 }
 
 /** The error for an answer that is a problem. `advice` goes behind what the problem says. */
-export function problemError({ status, body }: JsonResponse, advice = ''): CliError {
+export function problemError({ status, body, sentCredentials }: JsonResponse, advice = ''): CliError {
   const { detail = `HTTP status ${status}` } = body as { readonly detail?: unknown }
-  const login = status === NOT_AUTHENTICATED ? ' (pass credentials with --command-config FILE)' : ''
+  const fix = sentCredentials
+    ? 'the broker rejected the credentials in the --command-config file'
+    : 'pass credentials with --command-config FILE'
+  const login = status === NOT_AUTHENTICATED ? ` (${fix})` : ''
   return new CliError(`${String(detail)}${login}${advice}`, EXIT_CODES[status] ?? EXIT_FAILED)
 }
 

@@ -47,6 +47,13 @@ export function commandConfigOf(io: Io): CommandConfig {
   }
 }
 
+/** The fix for a TLS or SASL mismatch: check `settings` if a config file was given, or else pass one. */
+export function securityAdvice(io: Io, settings: string): string {
+  return io.variables[COMMAND_CONFIG]
+    ? `check ${settings} in the --command-config file`
+    : "pass TLS and login settings with --command-config FILE, such as the client.properties from 'millrace security init'"
+}
+
 /**
  * Reads client properties as Java's clients and librdkafka write them; names that say nothing of a connection are left out. Throws
  * OptionsError.

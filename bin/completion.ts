@@ -47,11 +47,13 @@ function rootOf(command: Command): Command {
 }
 
 function optionsOf(command: Command): Word[] {
-  return command.options.map((option) => ({
-    word: option.long!,
-    description: option.description,
-    values: option.required || option.optional ? (option.argChoices ?? []) : null,
-  }))
+  return command.options
+    .filter(({ hidden }) => !hidden)
+    .map((option) => ({
+      word: option.long!,
+      description: option.description,
+      values: option.required || option.optional ? (option.argChoices ?? []) : null,
+    }))
 }
 
 const list = (words: readonly Word[]): string => words.map(({ word }) => word).join(' ')

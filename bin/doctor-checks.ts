@@ -187,12 +187,12 @@ const FILE_SYSTEMS: Readonly<Record<number, { name: string; verdict: Verdict; wh
   16914836: {
     name: 'tmpfs',
     verdict: 'advice',
-    why: 'this file system is in memory, so all data is lost on reboot',
+    why: "the data directory's file system is in memory, so all data is lost on reboot",
   },
   2240043254: {
     name: 'ramfs',
     verdict: 'advice',
-    why: 'this file system is in memory, so all data is lost on reboot',
+    why: "the data directory's file system is in memory, so all data is lost on reboot",
   },
   26985: {
     name: 'NFS',

@@ -24,6 +24,7 @@ export const PRODUCE_HELP: readonly string[] = [
   {"value":{"json":{"id":17}}}`,
   'Keys are hashed with murmur2, as in the Java client. The command stops at the first rejected record and ' +
     'reports what was stored. Ctrl-C flushes the records read so far; a second Ctrl-C exits immediately.',
+  'With --acks all (the default), the producer is idempotent: its retries create no duplicates.',
 ]
 
 /** Help paragraphs on the positions, output format and group mode of `consume`. */

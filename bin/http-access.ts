@@ -6,6 +6,8 @@ import type { CommandConfig } from './command-config.ts'
 export class HttpAccess {
   /** The scheme of addresses that name none. */
   readonly scheme: 'http' | 'https'
+  /** Whether requests carry a password, a token or an API key. */
+  readonly hasCredentials: boolean
   readonly #security: ClientSecurity
   readonly #apiKey: string | undefined
   #agent: Promise<{ readonly fetch: typeof fetch; readonly dispatcher: Agent }> | null = null
@@ -13,6 +15,7 @@ export class HttpAccess {
   constructor({ security, apiKey }: CommandConfig) {
     this.#security = security
     this.#apiKey = apiKey
+    this.hasCredentials = apiKey !== undefined || security.sasl !== undefined
     this.scheme = security.ssl === undefined ? 'http' : 'https'
   }
 

@@ -24,51 +24,69 @@ export function withAmountOptions(command: Command): Command {
   return command
     .option(
       '--limit <number>',
-      'units allowed per window, or concurrent requests for concurrency',
+      'units that the rate limit allows per window, or concurrent requests with --algorithm concurrency',
       parseWhole,
     )
     .option(
       '--window <duration>',
-      'window, such as 10s or 1d; for fixed_window also day, week, month or year',
+      'rate limit window, such as 10s or 1d; for fixed_window also day, week, month or year',
     )
     .addOption(
       new Option('--algorithm <name>', 'rate limiting algorithm (default: token_bucket)').choices(ALGORITHMS),
     )
     .option(
       '--burst <number>',
-      'maximum burst (default: --limit for token_bucket, 1 for leaky_bucket and gcra)',
+      'maximum burst that the rate limit allows (default: --limit for token_bucket, 1 for leaky_bucket and gcra)',
       parseWhole,
     )
-    .option('--zone <name>', 'time zone of a calendar window, such as Europe/Berlin (default: UTC)')
+    .option(
+      '--zone <name>',
+      "time zone of a rate limit's calendar window (day, week, month or year), such as Europe/Berlin (default: UTC)",
+    )
     .option(
       '--parts <count>',
-      'number of sub-windows in a sliding_window or sliding_counter (default: 60)',
+      'number of sub-windows in a sliding_window or sliding_counter rate limit (default: 60)',
       parseWhole,
     )
-    .option('--rounding <mode>', 'how to count the oldest sub-window: interpolate (default) or conservative')
-    .option('--keys <count>', 'maximum number of keys to track (default: 100000)', parseWhole)
+    .option(
+      '--rounding <mode>',
+      'how a sliding rate limit counts its oldest, partly expired sub-window: interpolate (default) or conservative',
+    )
+    .option(
+      '--keys <count>',
+      'maximum number of keys, such as users or IP addresses, that the rate limit tracks (default: 100000)',
+      parseWhole,
+    )
 }
 
 /** Adds all options that describe a limit. */
 export function withRuleOptions(command: Command): Command {
   return withAmountOptions(command)
-    .option('--lease <duration>', 'time after which an unreleased concurrency slot is freed')
+    .option('--lease <duration>', 'time after which an unreleased slot of a concurrency limit is freed')
     .option(
       '--match <name=pattern>',
-      'apply the limit to descriptors with this attribute; * is a wildcard; repeatable',
+      'apply the rate limit to requests with this attribute (descriptor); * is a wildcard; repeatable',
       collectPair,
     )
-    .option('--replaces <name...>', 'other limits to skip when this limit matches a descriptor')
+    .option('--replaces <name...>', "other rate limits to skip when this one matches a request's attributes")
     .option(
       '--share <priority=fraction>',
-      'fraction of the limit (0 to 1) that a priority may use; repeatable',
+      'fraction of the rate limit (0 to 1) that requests of a priority may use; repeatable',
       collectShare,
     )
-    .option('--shadow', 'shadow mode: allow every request, but count those over the limit')
-    .option('--events <topic>', 'topic that receives a record when a key is rejected or near the limit')
+    .option('--shadow', 'shadow mode: allow every request, but count those over the rate limit')
+    .option('--events <topic>', 'topic that receives a record when a key is rejected or near the rate limit')
     .option('--on-error <policy>', 'result when the rate limiter is unavailable: allow (default) or deny')
-    .addOption(new Option('--mode <name>', 'consistency mode in a cluster (default: strict)').choices(MODES))
-    .option('--sync <duration>', 'how often brokers report usage in leased or eventual mode (default: 100ms)')
+    .addOption(
+      new Option(
+        '--mode <name>',
+        'consistency mode of the rate limit in a cluster (default: strict)',
+      ).choices(MODES),
+    )
+    .option(
+      '--sync <duration>',
+      'how often brokers report rate limit usage with --mode leased or eventual (default: 100ms)',
+    )
 }
 
 /** The limit that options describe. Throws CliError that says what is wrong with it. */

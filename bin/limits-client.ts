@@ -99,7 +99,7 @@ export class LimitsClient {
 
   /** The names that come near the one that is not there. */
   async #advice(detail: string): Promise<string> {
-    const [, name] = /^limit (\S+) does not exist$/.exec(detail) ?? []
+    const [, name] = /^rate limit (\S+) does not exist$/.exec(detail) ?? []
     if (name === undefined) return ''
     const near = nearestNames(
       name,
@@ -112,7 +112,7 @@ export class LimitsClient {
 /** A name that can stand in a path. */
 function checked(name: string): string {
   if (isName(name)) return name
-  throw new CliError(`invalid limit name '${name}': the name must ${NAME_FORM}`, EXIT_USAGE)
+  throw new CliError(`invalid rate limit name '${name}': the name must ${NAME_FORM}`, EXIT_USAGE)
 }
 
 /** The fields of a limit as a reader sees them: `limit 3`, `match user=*`. */

@@ -125,7 +125,7 @@ export function lockPath(name: string, deed = ''): string {
 export function lockLine({ name, holders, waiting }: ShownLock): string {
   const held = holders.map(
     ({ token, owner, expires_in_ms: leftMs }) =>
-      `${owner === '' ? UNNAMED_OWNER : owner} (token ${token}, expires in ${formatDuration(leftMs)})`,
+      `${owner === '' ? UNNAMED_OWNER : owner} (fencing token ${token}, expires in ${formatDuration(leftMs)})`,
   )
   const by = held.length === 0 ? 'free' : `held by ${held.join(', ')}`
   return `${name} ${by}${waiting === 0 ? '' : `; ${waiting} waiting`}`

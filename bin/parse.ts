@@ -6,15 +6,17 @@ const COUNT_MAX = 2 ** 31 - 1
 
 /** A whole number from 1. */
 export function parseCount(text: string): number {
-  const count = parseWhole(text)
-  if (count === 0) throw new InvalidArgumentError('expected a positive integer.')
-  return count
+  return parseAtLeast(1, text)
 }
 
 /** A whole number from 0. */
 export function parseWhole(text: string): number {
-  if (!/^\d{1,10}$/.test(text) || Number(text) > COUNT_MAX)
-    throw new InvalidArgumentError(`expected an integer from 0 to ${COUNT_MAX}.`)
+  return parseAtLeast(0, text)
+}
+
+function parseAtLeast(min: number, text: string): number {
+  if (!/^\d{1,10}$/.test(text) || Number(text) < min || Number(text) > COUNT_MAX)
+    throw new InvalidArgumentError(`expected an integer from ${min} to ${COUNT_MAX}.`)
   return Number(text)
 }
 

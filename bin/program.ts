@@ -1,4 +1,4 @@
-import { Command, CommanderError, Help } from 'commander'
+import { Command, CommanderError, Help, Option } from 'commander'
 import { nearestNames } from '../src/base/options.ts'
 import { BOOTSTRAP, COMMAND_CONFIG } from './command-config.ts'
 import { aclCommands } from './commands/acl.ts'
@@ -119,13 +119,16 @@ function formatItem(term: string, termWidth: number, description: string, help: 
 /** The command without its sub-commands. */
 function rootCommand(io: Io): Command {
   const bold = (text: string): string => `\x1b[1m${text}\x1b[22m`
-  const program = new Command('millrace')
+  const program: Command = new Command('millrace')
     .description('Millrace: a Kafka-compatible message broker and its command-line client')
     .version(VERSION, '--version', 'print the version')
     .option(
       '-b, --bootstrap <host:port>',
       `Kafka addresses of brokers, comma-separated (default: $${BOOTSTRAP}, or ${BOOTSTRAP_DEFAULT})`,
     )
+    // Kafka's tools use this name.
+    .addOption(new Option('--bootstrap-server <host:port>', 'alias of --bootstrap').hideHelp())
+    .on('option:bootstrap-server', (value: string) => program.setOptionValue('bootstrap', value))
     .option(
       '--command-config <file>',
       `TLS and SASL settings in Kafka's client.properties format (default: $${COMMAND_CONFIG})`,

@@ -32,7 +32,7 @@ export function withZoneOption(command: Command): Command {
 export function withPatternOptions(command: Command): Command {
   return withZoneOption(command).option(
     '--name <name>',
-    'schedule name, used as the hash seed for H, ~ and --jitter',
+    'schedule name, used as the hash seed for --jitter and for H and ~ in the cron pattern',
   )
 }
 
@@ -40,15 +40,19 @@ export function withPatternOptions(command: Command): Command {
 export function withTimesOptions(command: Command): Command {
   const dst = new Option(
     '--dst <mode>',
-    'how to handle run times that daylight saving time skips or repeats (default: vixie)',
+    'how to handle run times that daylight saving time skips or repeats (default: vixie, as in Vixie cron)',
   ).choices(DST_MODES)
   return command
     .addOption(dst)
-    .option('--jitter <duration>', 'delay each run by a pseudo-random amount up to this duration')
-    .option('--exclude <pattern>', 'skip runs that match this cron pattern or date; repeatable', collectNames)
+    .option('--jitter <duration>', 'delay each schedule run by a pseudo-random amount up to this duration')
+    .option(
+      '--exclude <pattern>',
+      'skip schedule runs that match this cron pattern or date; repeatable',
+      collectNames,
+    )
     .option('--start <time>', 'do not run the schedule before this time')
     .option('--end <time>', 'do not run the schedule at or after this time')
-    .option('--limit <count>', 'stop after this many runs, counted from --start', parseCount)
+    .option('--limit <count>', 'end the schedule after this many runs, counted from --start', parseCount)
 }
 
 /** The schedule that a command line describes. A time without a zone is one of the schedule's own. */

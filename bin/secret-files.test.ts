@@ -1,4 +1,4 @@
-import { readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { testDirectory } from '../test/support/test-directory.ts'
@@ -20,6 +20,13 @@ it('a renewed file is for its owner alone, whatever lies in its way', () => {
     expect(statSync(path).mode & 0o777).toBe(0o600)
   }
   expect(readFileSync(elsewhere, 'utf8')).toBe('theirs')
+})
+
+it('hides a new directory from Git, and leaves an existing directory unchanged', () => {
+  const existing = testDirectory()
+  expect(readdirSync(new SecretFiles(existing).directory)).toEqual([])
+  expect(new SecretFiles(join(existing, 'parent', 'new')).read('.gitignore')).toBe('*\n')
+  expect(readdirSync(join(existing, 'parent'))).toEqual(['new'])
 })
 
 it.each(['/proc/none/such', ''])('a directory that cannot be is refused: "%s"', (directory) => {

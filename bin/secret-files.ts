@@ -26,11 +26,18 @@ export class SecretFiles {
   readonly made: string[] = []
   readonly directory: string
 
-  /** Makes the directory where there is none. Throws CliError, also where it has no name, as of a variable that is not set. */
+  /**
+   * Creates the directory if it is missing, with a `.gitignore` that keeps the credentials out of Git. An existing
+   * directory gets none, because it may hold tracked files. Throws CliError, also if the name is empty.
+   */
   constructor(directory: string) {
     if (directory === '') throw new CliError('the output directory name must not be empty')
     this.directory = resolve(directory)
-    attempt(() => makeDirectory(this.directory))
+    if (existsSync(this.directory)) return
+    attempt(() => {
+      makeDirectory(this.directory)
+      writeFileSync(join(this.directory, '.gitignore'), '*\n', { flag: 'wx', mode: OWNER_ALONE })
+    })
   }
 
   /** The text of a file; null: it is not there. Throws CliError. */

@@ -10,7 +10,7 @@ import {
 } from '../src/client/client-error.ts'
 import { Cluster } from '../src/client/cluster.ts'
 import { Obstacles } from '../src/client/obstacles.ts'
-import { BOOTSTRAP, commandConfigOf } from './command-config.ts'
+import { BOOTSTRAP, commandConfigOf, securityAdvice } from './command-config.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_UNREACHABLE, EXIT_USAGE } from './exit-code.ts'
 import type { Io } from './io.ts'
 import { NOT_FOUND, withNearNames } from './near-names.ts'
@@ -114,7 +114,7 @@ export async function openCluster(
     if (!(error instanceof ConnectionError || error instanceof TimeoutError)) throw error
     const advice =
       error instanceof SecurityError
-        ? 'check security.protocol, ssl.truststore.location and sasl.mechanism in the --command-config file'
+        ? securityAdvice(io, 'security.protocol, ssl.truststore.location and sasl.mechanism')
         : "start a broker with 'millrace start', or pass its address with --bootstrap HOST:PORT"
     throw new CliError(`cannot reach a broker: ${error.message} (${advice})`, EXIT_UNREACHABLE)
   }

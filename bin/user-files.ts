@@ -32,12 +32,12 @@ export async function makeUserFiles(
   const ca = typeof ssl === 'object' && typeof ssl.ca === 'string' ? ssl.ca.match(CERTIFICATE) : null
   if (ca === null || sasl === undefined)
     throw new CliError(
-      "--files requires a --command-config file with security.protocol=SASL_SSL and a CA certificate, such as the client.properties from 'millrace security init'",
+      "cannot write client config files: --files requires a --command-config file with security.protocol=SASL_SSL and a CA certificate, such as the client.properties from 'millrace security init'",
       EXIT_USAGE,
     )
   if (!PLAIN_NAME.test(user))
     throw new CliError(
-      `invalid user name '${user}': with --files, a name can contain only letters, digits and . _ - + @`,
+      `invalid user name '${user}': with --files (generated client config files), a name can contain only letters, digits and . _ - + @`,
       EXIT_USAGE,
     )
   const { brokers } = await brokersOf(cluster)

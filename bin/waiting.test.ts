@@ -3,6 +3,7 @@ import { ManualEnvironment } from '../src/base/environment.ts'
 import { Obstacles } from '../src/client/obstacles.ts'
 import { ERROR_CODES } from '../src/protocol/error-codes.ts'
 import { defaultProduceResponse } from '../src/protocol/generated/produce-fetch.ts'
+import { defaultInitProducerIdResponse } from '../src/protocol/generated/transactions.ts'
 import type { FakeHandlers } from '../test/support/fake-broker.ts'
 import { FakeCluster } from '../test/support/fake-cluster.ts'
 import { FakeIo } from '../test/support/fake-io.ts'
@@ -80,7 +81,8 @@ describe('a command that waits', () => {
   }
 
   async function advertising(port: number, handlers: FakeHandlers = {}): Promise<void> {
-    fake = await FakeCluster.listen(1, { t: [1] }, handlers)
+    const InitProducerId = () => ({ ...defaultInitProducerIdResponse(), producerId: 1, producerEpoch: 0 })
+    fake = await FakeCluster.listen(1, { t: [1] }, { InitProducerId, ...handlers })
     const broker = fake.broker(1)
     const { Metadata } = broker.handlers
     if (port > 0)

@@ -85,7 +85,10 @@ export function verificationOf(
   const schemes = SCHEMES.filter(({ header }) => delivery.headers[header] !== undefined)
   if (schemes.length === 0) {
     const names = SCHEMES.map(({ header }) => header).join(', ')
-    return { signedBy: null, problem: `the request is not signed: it has none of the headers ${names}` }
+    return {
+      signedBy: null,
+      problem: `the webhook request is not signed: it has none of the headers ${names}`,
+    }
   }
   const fitting = (body: Buffer): Scheme | undefined =>
     schemes.find((scheme) => secrets.some((secret) => scheme.fits({ ...delivery, body }, secret)))
@@ -99,7 +102,7 @@ export function verificationOf(
     missingProblem(delivery, schemes) ??
     secretsProblem(secrets, schemes) ??
     changedBodies(delivery.body).find(({ body }) => fitting(body) !== undefined)?.problem ??
-    'the signature does not match: the secret is wrong, or the body, ID or timestamp changed after signing'
+    'the webhook signature does not match: the secret is wrong, or the body, ID or timestamp changed after signing'
   return { signedBy: null, problem }
 }
 
@@ -107,8 +110,8 @@ function ageProblem(ageMs: number, toleranceMs: number): string | null {
   if (Math.abs(ageMs) <= toleranceMs) return null
   const [length, allowed] = [formatDuration(Math.abs(ageMs)), formatDuration(toleranceMs)]
   return ageMs > 0
-    ? `the signature matches but has expired: it is ${length} old and the tolerance is ${allowed}`
-    : `the signature matches, but its timestamp is ${length} in the future: check the clocks of the broker and the receiver`
+    ? `the webhook signature matches but has expired: it is ${length} old and the tolerance is ${allowed}`
+    : `the webhook signature matches, but its timestamp is ${length} in the future: check the clocks of the broker and the receiver`
 }
 
 /** Tells which header is missing that Standard Webhooks signs too. */
@@ -139,12 +142,12 @@ function changedBodies(body: Buffer): readonly { readonly body: Buffer; readonly
     {
       body: Buffer.from(text.replace(/\r?\n$/, '')),
       problem:
-        'the signature matches only without the trailing newline, which was added to the body after signing',
+        'the webhook signature matches only without the trailing newline, which was added to the body after signing',
     },
   ]
   try {
     const problem =
-      'the signature matches only the same JSON without whitespace: verify the raw request body, not reformatted JSON'
+      'the webhook signature matches only the same JSON without whitespace: verify the raw request body, not reformatted JSON'
     changed.push({ body: Buffer.from(JSON.stringify(JSON.parse(text))), problem })
   } catch {
     // It is no JSON.

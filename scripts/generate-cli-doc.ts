@@ -107,7 +107,7 @@ function leavesOf(command: Command): Command[] {
   return command.commands.length === 0 ? [command] : command.commands.flatMap(leavesOf)
 }
 
-function parameterList(command: Command, options = command.options): string {
+function parameterList(command: Command, options = command.options.filter(({ hidden }) => !hidden)): string {
   const help = command.createHelp()
   const entries = [
     ...command.registeredArguments.map((argument) => [argument.name(), help.argumentDescription(argument)]),

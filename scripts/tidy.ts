@@ -13,7 +13,15 @@ import { checkName, checkShape } from './tidy/shape.ts'
 import { type Finding, parseSource } from './tidy/source-file.ts'
 import { checkTables } from './tidy/tables.ts'
 
-const SKIPPED_FOLDERS = new Set(['node_modules', 'dist', '.git', 'coverage', 'data', 'millrace-data'])
+const SKIPPED_FOLDERS = new Set([
+  'node_modules',
+  'dist',
+  '.git',
+  'coverage',
+  'data',
+  'millrace-data',
+  'tutorial-data',
+])
 const SKIPPED_FILES = new Set(['package-lock.json', 'LICENSE'])
 const TEXT_FILE = /\.(?:ts|md|json|py|sh|xml|yml|yaml|txt|js|mjs)$|(?:^|\/)(?:run|\.gitignore)$/
 

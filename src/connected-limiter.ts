@@ -46,7 +46,8 @@ export class ConnectedLimiter {
   readonly #isOpenOnError: boolean
 
   constructor(connection: LimitConnection, name: string, isOpenOnError: boolean) {
-    if (!isName(name)) throw new OptionsError([`invalid limit name '${name}': the name must ${NAME_FORM}`])
+    if (!isName(name))
+      throw new OptionsError([`invalid rate limit name '${name}': the name must ${NAME_FORM}`])
     this.#connection = connection
     this.#name = name
     this.#isOpenOnError = isOpenOnError
@@ -161,15 +162,19 @@ export function connectLimiter(
   environment: Environment = systemEnvironment,
 ): ConnectedLimiter {
   const { url, name, domain, timeoutMs = 1000, onError = 'allow', ca, token } = options
-  if (!(timeoutMs > 0)) throw new OptionsError([`timeoutMs must be greater than 0; got ${timeoutMs}`])
+  if (!(timeoutMs > 0))
+    throw new OptionsError([`the rate limiter option timeoutMs must be greater than 0; got ${timeoutMs}`])
   const urls = [url].flat().map((one) => {
     if (!URL.canParse(one) || !/^https?:$/.test(new URL(one).protocol))
-      throw new OptionsError([`url must be an HTTP or HTTPS URL, such as http://127.0.0.1:9644; got ${one}`])
+      throw new OptionsError([
+        `the rate limiter option url must be an HTTP or HTTPS URL, such as http://127.0.0.1:9644; got ${one}`,
+      ])
     const checks = new URL('/v1/limit-checks', one)
     if (domain !== undefined) checks.searchParams.set('domain', domain)
     return checks
   })
-  if (urls.length === 0) throw new OptionsError(['url must contain at least one broker URL'])
+  if (urls.length === 0)
+    throw new OptionsError(['the rate limiter option url must contain at least one broker URL'])
   const connection = new LimitConnection({ urls, timeoutMs, environment, ca, token })
   return new ConnectedLimiter(connection, name, onError === 'allow')
 }

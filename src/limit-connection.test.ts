@@ -127,7 +127,7 @@ it('a limiter that is closed answers all, and what comes later, and a broker tha
   const check = limiter.check('a')
   await next()
   limiter.close()
-  const closed = { allowed: false, error: 'the limiter was closed' }
+  const closed = { allowed: false, error: 'the rate limiter was closed' }
   expect(await check).toMatchObject(closed)
   expect(await limiter.check('a')).toMatchObject(closed)
   const nobody = connectLimiter({ url: 'http://127.0.0.1:1', name: 'all' }, new ManualEnvironment())
@@ -170,7 +170,7 @@ it.each([
   [{ url: [], name: 'a' }, 'url must contain at least one broker URL'],
   [
     { url: 'http://127.0.0.1:9644', name: 'a b' },
-    "invalid limit name 'a b': the name must have 1 to 100 letters",
+    "invalid rate limit name 'a b': the name must have 1 to 100 letters",
   ],
   [{ url: 'http://127.0.0.1:9644', name: 'a', timeoutMs: 0 }, 'timeoutMs must be greater than 0; got 0'],
 ])('options that are wrong are refused with what to do: %j', (options, message) => {

@@ -93,9 +93,9 @@ export class LimitConnection {
 
   /** Asks a check, which is JSON. `answered` is called once, after twice the time for an answer at most. */
   ask(check: string, answered: Answered): void {
-    if (this.#isClosed) answered('the limiter was closed')
+    if (this.#isClosed) answered('the rate limiter was closed')
     else if (this.#waiting.length >= WAITING_MAX)
-      answered(`too many pending checks (the maximum is ${WAITING_MAX})`)
+      answered(`too many pending rate limit checks (the maximum is ${WAITING_MAX})`)
     else {
       this.#waiting.push({ check, answered })
       this.#flushSoon()
@@ -105,8 +105,8 @@ export class LimitConnection {
   /** Closes the connections. Checks that are not answered hear so. */
   close(): void {
     this.#isClosed = true
-    for (const request of this.#underWay) request.end('the limiter was closed')
-    this.#answerWaiting('the limiter was closed')
+    for (const request of this.#underWay) request.end('the rate limiter was closed')
+    this.#answerWaiting('the rate limiter was closed')
     for (const agent of this.#agents) agent.destroy()
   }
 

@@ -48,7 +48,7 @@ it('a limiter gives out places, and takes them back once', () => {
 
 it.each([
   [{ limit: -5, window: '1m' }, 'limit must be an integer from 1 to 1000000000; got -5'],
-  [{ limit: 5 }, 'window is required: a duration such as 1m'],
+  [{ limit: 5 }, 'window is required for a rate limit: a duration such as 1m'],
   [{ limit: 5, window: '1 minute' }, 'window must be a duration such as'],
   [{ limit: 5, window: 'day' }, 'for token_bucket; only fixed_window supports calendar windows'],
   [{ limit: 5, window: '1m', brust: 7 }, 'unknown field "brust"; valid fields: algorithm, limit'],
@@ -68,5 +68,5 @@ it.each([
 it('a cost that is none is refused', () => {
   const limiter = createLimiter({ limit: 5, window: '1m' })
   for (const cost of [Number.NaN, -1, 0.5, Number.POSITIVE_INFINITY])
-    expect(() => limiter.check('ann', cost)).toThrow('cost must be an integer')
+    expect(() => limiter.check('ann', cost)).toThrow('the cost of a rate limit check must be an integer')
 })

@@ -65,7 +65,9 @@ export class Limiter {
   block(key: string, duration: string): void {
     const forMs = lengthMs(duration)
     if (forMs === null)
-      throw new OptionsError([`the block duration must be a string such as 10s or 1h; got ${duration}`])
+      throw new OptionsError([
+        `the duration for which to block a rate limit key must be a string such as 10s or 1h; got ${duration}`,
+      ])
     this.#limit.block(key, forMs, this.#nowMs())
   }
 
@@ -100,5 +102,7 @@ export function createLimiter(
 /** @throws RangeError where it is no cost */
 export function costOf(cost: number): number {
   if (Number.isSafeInteger(cost) && cost >= 0 && cost <= AMOUNT_MAX) return cost
-  throw new RangeError(`cost must be an integer from 0 to ${AMOUNT_MAX}; got ${cost}`)
+  throw new RangeError(
+    `the cost of a rate limit check must be an integer from 0 to ${AMOUNT_MAX}; got ${cost}`,
+  )
 }

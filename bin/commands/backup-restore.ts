@@ -104,7 +104,7 @@ export function backupRestoreCommand(backup: Command, wiring: Wiring): void {
     )
   wiring.details(
     command,
-    'No broker needs to be running. The result is a cluster of one broker with a new cluster ID. Other brokers can join it with empty data directories.',
+    'No broker needs to be running during a restore. The result is a cluster of one broker with a new cluster ID. Other brokers can join it with empty data directories.',
   )
   wiring.example(
     command,

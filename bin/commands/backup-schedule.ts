@@ -229,7 +229,7 @@ export function backupScheduleCommand(backup: Command, wiring: Wiring): void {
     )
   wiring.details(
     command,
-    'Without a --keep option, keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. Retries while brokers or the repository are unavailable.',
+    'Without a --keep option, backup schedule keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. It retries while brokers or the repository are unavailable.',
   )
   wiring.example(
     command,

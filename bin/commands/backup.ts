@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import type { Command } from 'commander'
 import { takeBackup } from '../../src/backup/backup-run.ts'
 import { unwanted } from '../../src/backup/retention.ts'
@@ -61,6 +62,8 @@ async function backupCreate(
 
 /** `backup list`: what there is, oldest first. */
 async function backupList(io: Io, json: boolean, place: string, options: PlaceOptions): Promise<number> {
+  if (!place.startsWith('s3://') && !existsSync(place))
+    throw new CliError(`cannot list backups: directory ${place} does not exist`, EXIT_NOT_FOUND)
   const heads = await withRepository(io, place, options, (repository) =>
     repository.heads((fault) => io.note(fault)),
   )
@@ -147,7 +150,7 @@ export function backupCommands(program: Command, wiring: Wiring): void {
     .option('--rate <bytes>', 'maximum bytes per second to read from the brokers, such as 50M', parseRate)
     .option(
       '--wait <duration>',
-      'how long to wait if another process has locked the repository',
+      'how long to wait if another process has locked the backup repository',
       parseLength,
       60_000,
     )
@@ -172,7 +175,7 @@ export function backupCommands(program: Command, wiring: Wiring): void {
   wiring.example(list, 'millrace backup list /mnt/backups/orders')
   const check = withPlace(backup.command('verify'))
     .description('verify the checksums of all backups in a repository')
-    .option('--quick', 'only check that all files exist and have the expected size')
+    .option('--quick', 'only check that all backup files exist and have the expected size')
     .action((place: string, options: PlaceOptions & { readonly quick?: boolean }) =>
       wiring.local(check, (io, json) => backupVerify(io, json, place, options)),
     )
@@ -184,7 +187,7 @@ export function backupCommands(program: Command, wiring: Wiring): void {
   backupRestoreCommand(backup, wiring)
   const prune = withKeepOptions(withPlace(backup.command('prune')))
     .description('delete the backups that no --keep option selects; the newest is always kept')
-    .option('--dry-run', 'report what would be deleted without deleting it')
+    .option('--dry-run', 'report which backups would be deleted without deleting them')
     .action((place: string, options: PlaceOptions & KeepOptions & { readonly dryRun?: boolean }) =>
       wiring.local(prune, (io, json) => backupPrune(io, json, place, options)),
     )

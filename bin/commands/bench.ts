@@ -210,18 +210,18 @@ export function benchCommand(program: Command, wiring: Wiring): void {
   const command = program
     .command('bench')
     .description('measure produce and consume throughput and latency')
-    .option('--records <count>', 'number of records', parseCount, 100_000)
+    .option('--records <count>', 'number of records to produce', parseCount, 100_000)
     .option('--record-bytes <count>', 'size of each record in bytes', parseCount, 1_024)
     .option('--partitions <count>', 'number of partitions in the temporary topic', parseCount, 1)
     .addOption(acksOption('acknowledgments to wait for: all in-sync replicas, the leader only, or none'))
     .addOption(new Option('--compression <codec>', 'compression codec').choices(COMPRESSIONS).default('none'))
     .option(
       '--rate <count>',
-      'records per second; set this to measure latency (default: unlimited)',
+      'records to produce per second; set this to measure latency (default: unlimited)',
       parseCount,
     )
     .option('--topic <name>', 'use this existing topic (default: a temporary topic)')
-    .option('--keep', 'do not delete the temporary topic')
+    .option('--keep', 'do not delete the temporary topic after the benchmark')
     .action((options: BenchOptions) => wiring.client(command, (session) => bench(session, options)))
   wiring.details(
     command,

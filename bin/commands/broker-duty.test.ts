@@ -89,7 +89,7 @@ it('broker drain has the cluster empty a broker, and can be taken back', async (
 
 it('cluster rebalance shows what it would do, does it when told to, and has nothing to do then', async () => {
   const shown = await say('cluster rebalance')
-  expect(shown.notes.at(-1)).toBe('dry run: pass --yes to apply this plan')
+  expect(shown.notes.at(-1)).toBe('dry run: pass --yes to apply this plan and rebalance the cluster')
   expect((await shareOf(3)).replicas).toBe(0)
   expect(await say('cluster rebalance --yes --throttle 50MB --wait 30s')).toMatchObject({ exitCode: 0 })
   const counts = (await shares()).map(({ replicas }) => replicas)

@@ -97,7 +97,7 @@ async function brokerMaintenance(session: Session, id: number, options: DutyOpti
     session,
     id,
     'maintenance',
-    `broker ${id} is in maintenance mode: other brokers take over as leaders until you pass --disable`,
+    `broker ${id} is in maintenance mode: other brokers take over as leaders until you run 'millrace broker maintenance ${id} --disable'`,
   )
 }
 
@@ -113,7 +113,11 @@ async function brokerDrain(
   if (options.cancel === true) {
     if (waitMs !== null || options.dryRun === true)
       throw new CliError('--cancel cannot be used with --wait or --dry-run', EXIT_USAGE)
-    const exitCode = await endDuty(session, id, 'is active again and keeps its remaining replicas')
+    const exitCode = await endDuty(
+      session,
+      id,
+      'is active again and keeps its remaining replicas; it is no longer being drained',
+    )
     const leaving = (await movesUnderWay(cluster)).filter(({ removing }) => removing.includes(id))
     if (leaving.length > 0)
       await reassign(
@@ -289,8 +293,8 @@ export function brokerDutyCommands(broker: Command, wiring: Wiring): void {
   const add = broker
     .command('add')
     .argument('<id>', 'broker ID', parseWhole)
-    .description('move a share of replicas and leaders to a broker that has joined')
-    .option('-d, --dry-run', 'show the plan without applying it')
+    .description('move a share of replicas and leaders to a newly joined broker')
+    .option('-d, --dry-run', 'show the reassignment plan without applying it')
     .option(
       '--throttle <rate>',
       'limit replication to this many bytes per second, such as 20MB; --wait removes the limit when done',
@@ -312,8 +316,7 @@ export function brokerDutyCommands(broker: Command, wiring: Wiring): void {
     )
   wiring.details(
     maintenance,
-    'The broker keeps its replicas and continues as a follower. It remains the leader of ' +
-      'partitions that no other broker can lead.',
+    'In maintenance mode, the broker keeps its replicas and continues as a follower. It remains the leader of partitions that no other broker can lead.',
   )
   wiring.example(
     maintenance,
@@ -325,13 +328,16 @@ export function brokerDutyCommands(broker: Command, wiring: Wiring): void {
       .command(name)
       .argument('<id>', 'broker ID', parseWhole)
       .description(description)
-      .option('-d, --dry-run', 'show how much data would move, without moving it')
+      .option('-d, --dry-run', 'show how much data would move off the broker, without moving it')
       .option('--cancel', 'stop moving replicas and return the broker to service')
       .option('--wait <duration>', 'wait up to this long until the broker has no replicas, such as 1h')
       .action((id: number, options: DutyOptions) =>
         wiring.client(drain, (session) => brokerDrain(session, id, duty, options)),
       )
-    wiring.details(drain, 'The cluster moves the replicas in the background, even after this command exits.')
+    wiring.details(
+      drain,
+      "The cluster moves the broker's replicas in the background, even after this command exits.",
+    )
     wiring.example(drain, `millrace broker ${name} 3 --wait 1h`)
   }
   emptying('drain', 'draining', 'move all replicas off a broker, which stays in the cluster')

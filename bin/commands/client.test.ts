@@ -231,7 +231,7 @@ describe('produce and consume', () => {
     expect(await say('consume range --from 3 --exit-at-end')).toMatchObject({
       exitCode: 0,
       lines: ['3', '4'],
-      notes: ['skipping 1 partition that ends before offset 3'],
+      notes: ['skipping 1 partition that ends before offset 3, the --from position'],
     })
     expect(await say('consume nosuch')).toMatchObject({ exitCode: 3 })
     expect(await say('consume range --partition 9')).toMatchObject({ exitCode: 2 })

@@ -24,7 +24,7 @@ it('the levels that are in force are shown, and those of a new cluster are final
 it('the finalisation of new levels is held back, and let go on', async () => {
   const isAutomatic = async () => (await say('config get broker 1 features.auto.activation')).lines.join()
   expect((await say('cluster features --hold')).notes).toEqual([
-    'automatic finalization is off: finalize new feature levels with --upgrade',
+    "automatic finalization is off: after a rolling upgrade, finalize new feature levels with 'millrace cluster features --upgrade'",
   ])
   expect(await isAutomatic()).toMatch(/false/)
   expect((await say('cluster features --hold --json')).notes).toEqual([])

@@ -28,8 +28,8 @@ async function clusterFeatures(
     if (!json)
       io.note(
         hold
-          ? 'automatic finalization is off: finalize new feature levels with --upgrade'
-          : 'new feature levels will be finalized automatically',
+          ? "automatic finalization is off: after a rolling upgrade, finalize new feature levels with 'millrace cluster features --upgrade'"
+          : 'new feature levels will be finalized automatically one day after all brokers support them; you cannot downgrade afterwards',
       )
   }
   const { brokers } = await brokersOf(cluster)
@@ -49,7 +49,7 @@ async function clusterFeatures(
   const [automatic] = await describeConfigs(cluster, { kind: 'broker', name: '' }, [AUTOMATIC])
   if (hold === undefined && automatic?.value === 'false')
     io.note(
-      'automatic finalization is off: finalize new feature levels with --upgrade, or turn it back on with --no-hold',
+      "automatic finalization is off: finalize new feature levels with 'millrace cluster features --upgrade', or turn it back on with --no-hold",
     )
   return EXIT_OK
 }
@@ -77,10 +77,16 @@ export function clusterFeaturesCommand(cluster: Command, wiring: Wiring): void {
     .description('show feature levels, or finalize them after a rolling upgrade')
     .option(
       '--upgrade',
-      'finalize the highest levels that all brokers support; you cannot downgrade afterwards',
+      'finalize the highest feature levels that all brokers support; you cannot downgrade afterwards',
     )
-    .option('--hold', 'turn off automatic finalization, so that you can still roll back')
-    .option('--no-hold', 'finalize levels automatically one day after all brokers support them (the default)')
+    .option(
+      '--hold',
+      'do not finalize new feature levels automatically, so that you can still roll back an upgrade',
+    )
+    .option(
+      '--no-hold',
+      'finalize feature levels automatically one day after all brokers support them (the default)',
+    )
     .action((options: FeaturesOptions) =>
       wiring.client(features, (session) => clusterFeatures(session, options)),
     )

@@ -170,7 +170,7 @@ function missingBrokers({ fenced, sameAddress }: ClusterHealth): string[] {
 
 const DISK_FAULTS: Readonly<Record<BadDisk['fault'], (path: string) => string>> = {
   full: (path) =>
-    `is out of disk space in ${path} and rejects writes: add space, delete topics or lower their retention ('millrace cluster logdirs' shows the largest topics)`,
+    `is out of disk space in ${path} and rejects writes: add space, delete topics, or lower their retention and restart the broker if that frees nothing within 20 seconds ('millrace cluster logdirs' shows the largest topics)`,
   failed: (path) => `cannot use its data directory ${path}: check the disk and the broker log`,
 }
 
@@ -187,7 +187,11 @@ export function clusterHealthCommand(cluster: Command, wiring: Wiring): void {
       '--wait <duration>',
       'wait up to this long for the cluster to start and become healthy, such as 30s',
     )
-    .option('--brokers <count>', 'minimum number of live brokers', parseCount)
+    .option(
+      '--brokers <count>',
+      'minimum number of live brokers for the cluster to count as healthy',
+      parseCount,
+    )
     .action(() =>
       wiring.local(health, (io, json) =>
         clusterHealthCheck(io, json, health.optsWithGlobals<HealthOptions>()),

@@ -115,7 +115,7 @@ export function clusterLogDirsCommand(cluster: Command, wiring: Wiring): void {
     .option('--broker <id>', 'only this broker', parseWhole)
     .option('-t, --topic <name>', 'only this topic; repeatable', collectNames)
     .addOption(
-      new Option('--by <level>', 'group sizes by this level').choices(LEVELS).default('topic' as const),
+      new Option('--by <level>', 'group disk usage by this level').choices(LEVELS).default('topic' as const),
     )
     .action((options: LogDirsOptions) =>
       wiring.client(logdirs, (session) => clusterLogDirs(session, options)),

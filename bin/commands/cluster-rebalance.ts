@@ -37,7 +37,8 @@ async function clusterRebalance(session: Session, options: RebalanceOptions): Pr
   if (plan.length === 0 && !session.json) session.io.note('the cluster is already balanced')
   const exitCode = await carryOutPlan(session, plan, isDone, options.throttle)
   if (exitCode !== EXIT_OK || !isDone) {
-    if (!isDone && plan.length > 0 && !session.json) session.io.note('dry run: pass --yes to apply this plan')
+    if (!isDone && plan.length > 0 && !session.json)
+      session.io.note('dry run: pass --yes to apply this plan and rebalance the cluster')
     return exitCode
   }
   return waitMs === null ? EXIT_OK : untilBalanced(session, plan, waitMs, options.throttle)
@@ -94,7 +95,7 @@ export function clusterRebalanceCommand(cluster: Command, wiring: Wiring): void 
   const rebalance = cluster
     .command('rebalance')
     .description('balance data, replicas and leaders across brokers (dry run without --yes)')
-    .option('--yes', 'apply the plan')
+    .option('--yes', 'apply the rebalance plan')
     .option(
       '--throttle <rate>',
       'limit replication to this many bytes per second, such as 20MB; --wait removes the limit when done',
@@ -107,8 +108,7 @@ export function clusterRebalanceCommand(cluster: Command, wiring: Wiring): void 
     )
   wiring.details(
     rebalance,
-    'The plan never reduces the number of racks that a partition spans. It skips brokers that are ' +
-      'fenced, draining or in maintenance mode.',
+    'The rebalance plan never reduces the number of racks that a partition spans. It skips brokers that are fenced, draining or in maintenance mode.',
   )
   wiring.example(rebalance, 'millrace cluster rebalance', 'millrace cluster rebalance --yes --wait 1h')
 }

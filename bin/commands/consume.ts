@@ -250,7 +250,9 @@ async function checkReached(
   }
   const count = partitions.filter((entry) => endOf(entry) < offset).length
   if (count > 0)
-    io.note(`skipping ${count} partition${count === 1 ? ' that ends' : 's that end'} before offset ${offset}`)
+    io.note(
+      `skipping ${count} partition${count === 1 ? ' that ends' : 's that end'} before offset ${offset}, the --from position`,
+    )
 }
 
 function groupSource(
@@ -316,7 +318,10 @@ export function consumeCommand(program: Command, wiring: Wiring): void {
     )
     .option('--until <position>', 'stop before this position, or at the current end if that comes first')
     .addOption(
-      new Option('-f, --format <text>', 'output format for each record, with the tokens below')
+      new Option(
+        '-f, --format <text>',
+        'output format for each record, with % tokens such as %k and %v (see below)',
+      )
         .argParser(parseFormat)
         .default('%v\\n', '%v\\n'),
     )

@@ -78,18 +78,21 @@ export function counterConfigureCommand(group: Command, wiring: Wiring): void {
   const configure = withHttpOption(group.command('configure <namespace>'))
     .description('show or change the settings of a counter namespace')
     .addOption(
-      new Option('--windows <on|off>', 'track time windows for every counter in the namespace').choices([
-        'on',
-        'off',
-      ]),
+      new Option(
+        '--windows <on|off>',
+        'track recent totals (time windows) for every counter in the namespace',
+      ).choices(['on', 'off']),
     )
-    .option('--zone <name|none>', 'time zone for day boundaries in time windows, such as Europe/Berlin')
+    .option(
+      '--zone <name|none>',
+      "time zone for day boundaries in the counters' time windows, such as Europe/Berlin",
+    )
     .option('--ttl <duration|none>', 'delete counters that have not changed for this long, such as 30d')
     .option(
       '--history-retention <duration|none>',
-      'how long to keep the increment history that counter recount needs',
+      "how long to keep the increment history that 'counter recount' needs to verify counters",
     )
-    .option('--clear', 'remove all settings of the namespace')
+    .option('--clear', 'remove all settings of the counter namespace')
     .action((namespace: string, options: ConfigureOptions) =>
       wiring.local(configure, (io, json) => counterConfigure(io, json, namespace, options)),
     )

@@ -71,7 +71,7 @@ async function isFromElsewhere(here: BrokerHttp, path: string, { epoch }: Parts[
   if (answer.status === NOT_FOUND) return false
   if ((rightOf(answer) as Parts).own.epoch !== epoch) return true
   throw new CliError(
-    '--from points to this same cluster, so merging would count everything twice; give a broker of the other cluster',
+    '--from points to this same cluster, so merging would count everything twice; give a broker of the cluster whose counters you want to merge',
     EXIT_USAGE,
   )
 }
@@ -88,9 +88,16 @@ async function* namesIn(there: BrokerHttp, namespace: string): AsyncGenerator<st
 /** Adds the command to its group. */
 export function counterMergeCommand(group: Command, wiring: Wiring): void {
   const merge = withHttpOption(group.command('merge <namespace> [name...]'))
-    .description("merge another cluster's counts into this cluster (safe to repeat)")
-    .requiredOption('--from <host:port>', 'HTTP address of a broker in the other cluster', parseHttpBrokers)
-    .requiredOption('--origin <name>', 'your name for the other cluster; use the same name in every merge')
+    .description("merge another cluster's counters into this cluster (safe to repeat)")
+    .requiredOption(
+      '--from <host:port>',
+      'HTTP address of a broker in the cluster to merge counters from',
+      parseHttpBrokers,
+    )
+    .requiredOption(
+      '--origin <name>',
+      'your name for the cluster to merge counters from; use the same name in every merge',
+    )
     .action((namespace: string, names: string[], options: MergeOptions) =>
       wiring.local(merge, (io, json) => counterMerge(io, json, namespace, names, options)),
     )

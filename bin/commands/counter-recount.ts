@@ -49,7 +49,7 @@ async function counterRecount(
   }
   if (counts === null)
     throw new CliError(
-      'the broker closed the connection before the recount finished; run the command again',
+      'the broker closed the connection before the recount finished, so some counters were not verified; run the command again',
       EXIT_UNREACHABLE,
     )
   const { equal, different, unverified } = counts
@@ -71,7 +71,7 @@ function textOf({ name, outcome, value, recounted, since_ms: sinceMs, reason }: 
 /** Adds the command to its group. */
 export function counterRecountCommand(group: Command, wiring: Wiring): void {
   const command = withHttpOption(group.command('recount <namespace> [name]'))
-    .description('verify counters by recomputing them; exit code 1 on a mismatch')
+    .description('verify counters against their increment history; exit code 1 on a mismatch')
     .option('--prefix <prefix>', 'verify only counters whose name starts with this prefix')
     .action((namespace: string, name: string | undefined, options: RecountOptions) =>
       wiring.local(command, (io, json) => counterRecount(io, json, namespace, name, options)),

@@ -83,7 +83,7 @@ async function show<Shown extends object>(
   const shown = rightOf(await http.askJson('GET', `${path}?${new URLSearchParams(query)}`)) as Shown
   const rows = rowsOf(shown)
   if (json) await io.out(`${JSON.stringify(shown)}\n`)
-  else if (rows.length === 0) io.note('this counter has no data of this kind yet; use --add to add some')
+  else if (rows.length === 0) io.note('this counter has no top-k or quantile data yet; use --add to add some')
   else await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   return EXIT_OK
 }

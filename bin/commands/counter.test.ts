@@ -126,7 +126,7 @@ describe('millrace counter', () => {
     const added = 'top web words --add soup --add soup --add bread --count'
     expect((await say(`${added} 1`)).lines).toEqual(['ITEM  COUNT  ERROR', 'soup      2      0'])
     expect((await say('quantile web words')).notes).toEqual([
-      'this counter has no data of this kind yet; use --add to add some',
+      'this counter has no top-k or quantile data yet; use --add to add some',
     ])
     expect((await say('quantile web words --add 7 --add -7 --at 0,1')).lines).toEqual([
       'QUANTILE     VALUE',
@@ -147,7 +147,7 @@ describe('millrace counter', () => {
     ['recount web nowhere', 3, 'counter nowhere does not exist'],
     ['configure web --ttl soon', 2, 'ttl must be a duration'],
     ['configure web --windows maybe', 2, 'Allowed choices are on, off'],
-    ['configure plain --zone Europe/Berlin', 2, 'the setting "zone" requires "windows"'],
+    ['configure plain --zone Europe/Berlin', 2, 'the counter namespace setting "zone" requires "windows"'],
     ['configure a/b', 2, 'a counter namespace must be a valid topic name'],
     ['top web nowhere', 3, 'counter nowhere does not exist'],
     ['quantile web home --add many', 2, 'numbers between -1e15 and 1e15'],

@@ -112,10 +112,10 @@ export function counterCommands(program: Command, wiring: Wiring): void {
   const command = (words: string): Command => withHttpOption(group.command(words))
   const add = withLockOptions(command('add <namespace> <name...>'))
     .description('increment counters and show their new values')
-    .option('--by <number>', 'amount to add; can be negative', parseAmount, '1')
+    .option('--by <number>', 'amount to add to each counter; can be negative', parseAmount, '1')
     .option(
       '--idempotency-key <key>',
-      'make retries safe: a repeated command with this key is counted only once',
+      'make retries safe: a repeated command with this key increments the counters only once',
     )
     .action((namespace: string, names: string[], options: AddOptions) =>
       wiring.local(add, (io, json) => counterAdd(io, json, namespace, names, options)),
@@ -123,7 +123,10 @@ export function counterCommands(program: Command, wiring: Wiring): void {
   wiring.example(add, 'millrace counter add web home', 'millrace counter add stock apples --by -4')
   const get = command('get <namespace> <name...>')
     .description('show counter values')
-    .option('--window <duration>', 'also show the amount added in a recent time window, such as 5m')
+    .option(
+      '--window <duration>',
+      'also show the amount added to each counter in a recent time window, such as 5m',
+    )
     .action((namespace: string, names: string[], { window, ...options }: GetOptions) =>
       wiring.local(get, (io, json) =>
         forEach(io, json, names, options, (name) => [

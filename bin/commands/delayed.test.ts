@@ -15,14 +15,14 @@ it('topic create --delay gives a topic that is there its waiting room, and says 
   await sayTo(broker.port, 'topic create old new new.delay')
   const refused = await sayTo(broker.port, 'topic create old --delay')
   expect(refused.notes[0]).toBe(
-    'pass --if-not-exists to keep the existing topic old and create only old.delay',
+    'pass --if-not-exists to keep the existing topic old and create only old.delay, the topic that holds its delayed records',
   )
   const create = 'topic create old new --delay --if-not-exists'
   const { exitCode, notes } = await sayTo(broker.port, create)
   expect(exitCode).toBe(1)
   const change = 'config set topic new.delay delayed.target=new'
   expect(notes).toContain(
-    `topic new.delay exists but is not a delay topic for new: to make it one, run 'millrace ${change}'`,
+    `topic new.delay exists but is not a delay topic for new: to make it one, run 'millrace ${change}'. Its records are then delivered to new when they are due`,
   )
   expect((await say('count new.delay')).notes[0]).toContain('new.delay is not a delay topic')
   await sayTo(broker.port, change)
@@ -42,14 +42,16 @@ it('millrace delayed lists what waits, counts it and takes it back', async () =>
     '0-0                  0       0  2099-12-24T18:00:00.000Z',
     '0-1                  0       1  2099-12-24T18:00:00.000Z',
   ])
-  expect(some.notes).toEqual(['showing 2 of 3 pending records; use --count to show more'])
+  expect(some.notes).toEqual(['showing 2 of 3 pending records in the delay topic; use --count to show more'])
   expect(jsonOf(await say('cancel orders.delay 0-0 0-2 --json'))).toEqual([
     { schedule_id: '0-0' },
     { schedule_id: '0-2' },
   ])
   expect(jsonOf(await say('list orders.delay --json'))).toMatchObject([{ schedule_id: '0-1', offset: 1 }])
   await say('cancel orders.delay 0-1')
-  expect((await say('list orders.delay')).notes).toEqual(['no pending records in orders.delay'])
+  expect((await say('list orders.delay')).notes).toEqual([
+    'no pending records in orders.delay: no delayed record is waiting for delivery',
+  ])
   const { exitCode, notes } = await say('cancel orders.delay 0-1')
   expect([exitCode, notes.join()]).toEqual([
     expect.any(Number),

@@ -53,7 +53,8 @@ async function delayedList(
     records.push(...page.records)
   }
   if (json) for (const record of records) await io.out(`${JSON.stringify(record)}\n`)
-  else if (records.length === 0) io.note(`no pending records in ${topic}`)
+  else if (records.length === 0)
+    io.note(`no pending records in ${topic}: no delayed record is waiting for delivery`)
   else {
     const heading = [
       { title: 'SCHEDULE-ID', name: true },
@@ -65,7 +66,9 @@ async function delayedList(
     await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   }
   if (page.next !== null)
-    io.note(`showing ${count} of ${page.waiting} pending records; use --count to show more`)
+    io.note(
+      `showing ${count} of ${page.waiting} pending records in the delay topic; use --count to show more`,
+    )
   return EXIT_OK
 }
 
@@ -103,18 +106,20 @@ async function delayedCancel(
 
 /** The `delayed` group of commands. */
 export function delayedCommands(program: Command, wiring: Wiring): void {
-  const group = program.command('delayed').description('inspect and cancel delayed records')
+  const group = program
+    .command('delayed')
+    .description('inspect and cancel delayed records, which wait for a delivery time')
   const command = (words: string): Command => withHttpOption(group.command(words))
   const list = command('list <topic>')
     .alias('ls')
-    .description('list the records in a delay topic that are not yet delivered')
+    .description('list the delayed records that are still waiting in a delay topic')
     .option('--count <count>', 'maximum number of records to list', parseCount, 100)
     .action((topic: string, options: ListOptions) =>
       wiring.local(list, (io, json) => delayedList(io, json, topic, options)),
     )
   wiring.example(list, 'millrace delayed list orders.delay')
   const count = command('count <topic...>')
-    .description('count the records in delay topics that are not yet delivered')
+    .description('count the delayed records that are still waiting in delay topics')
     .action((topics: string[], options: HttpOption) =>
       wiring.local(count, (io, json) => delayedCount(io, json, topics, options)),
     )

@@ -109,7 +109,7 @@ class Redrive {
     const { topic, partition, redriven } = from
     if (!redriven.hasRoom)
       throw new CliError(
-        `cannot track any more skipped records in ${topic} partition ${partition}: run the redrive without --reason to include the records that earlier runs skipped`,
+        `cannot track any more skipped records in dead-letter topic ${topic} partition ${partition}: run the redrive without --reason to include the records that earlier redrives skipped`,
       )
     const sending: Promise<unknown>[] = []
     const counts = new Map<string, number>()
@@ -187,7 +187,7 @@ async function dlqRedrive(session: Session, topic: string, options: RedriveOptio
       io.note(`${dryRun ? 'would send' : 'sent'} ${records} record${records === 1 ? '' : 's'} to ${target}`)
   if (homeless > 0)
     throw new CliError(
-      `skipped ${homeless} record${homeless === 1 ? '' : 's'} in ${topic} with no header that names the source topic: choose a destination with --to`,
+      `skipped ${homeless} record${homeless === 1 ? '' : 's'} in ${topic} with no header that names the source topic: choose a destination with --to and run the redrive again`,
     )
   if (counts.size === 0 && !json) io.note(`no records to redrive from ${topic}`)
   return EXIT_OK
@@ -198,16 +198,19 @@ export function redriveCommand(group: Command, wiring: Wiring): void {
   const command = group
     .command('redrive <topic>')
     .description('send dead-lettered records back for reprocessing, once each')
-    .option('--to <topic>', 'send the records to this topic instead of their retry or source topic')
+    .option(
+      '--to <topic>',
+      'send the dead-lettered records to this topic instead of their retry or source topic',
+    )
     .option('--reason <text>', 'redrive only records whose failure reason contains this text')
     .option('--rate <count>', 'maximum number of records to redrive per second', parseCount)
-    .option('--dry-run', 'show how many records would go to each topic, without writing them')
+    .option('--dry-run', 'show how many dead-lettered records would go to each topic, without writing them')
     .action((topic: string, options: RedriveOptions) =>
       wiring.client(command, (session) => dlqRedrive(session, topic, options)),
     )
   wiring.details(
     command,
-    "Records from a millrace/consumer go to that consumer group's retry topic. Other records go to the source topic named in their headers. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
+    "Records that the millrace/consumer library dead-lettered go to that consumer group's retry topic. Other records go to the source topic named in their headers. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
   )
   wiring.example(
     command,

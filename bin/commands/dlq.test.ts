@@ -1,7 +1,8 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { type Environment, systemEnvironment } from '../../src/base/environment.ts'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { MemoryBroker } from '../../test/support/memory-broker.ts'
 import { jsonOf, sayTo } from '../../test/support/say.ts'
+import { manual } from '../../test/support/turns.ts'
+import { Pacer } from '../pacer.ts'
 
 let broker: MemoryBroker
 beforeEach(async () => {
@@ -175,21 +176,14 @@ describe('dlq redrive', () => {
 
   it('is ended by another run, and each record goes once', async () => {
     await say('produce billing.dlq --from-json', letter('1', 'no', 1), letter('2', 'no', 2))
-    // With a frozen clock, --rate 1 pauses for exactly 1 s after a record. That pause lasts until the second run ends.
-    let endPause = (): void => {}
-    const pause = new Promise<void>((resolve) => {
-      endPause = resolve
-    })
-    const environment: Environment = {
-      ...systemEnvironment,
-      monotonicMs: () => 0,
-      setTimer: (ms, callback) =>
-        systemEnvironment.setTimer(ms, ms === 1_000 ? () => void pause.then(callback) : callback),
-    }
-    const first = sayTo(broker.port, 'dlq redrive billing.dlq --rate 1', { environment })
+    // Hold the first run before its second record until the second run has finished.
+    const pause = manual<void>()
+    const turn = vi.spyOn(Pacer.prototype, 'turn').mockResolvedValueOnce().mockReturnValueOnce(pause.promise)
+    onTestFinished(() => turn.mockRestore())
+    const first = say('dlq redrive billing.dlq --rate 1')
     while ((await valuesIn('billing.retry')).length === 0);
     expect(await say('dlq redrive billing.dlq')).toMatchObject({ notes: ['sent 1 record to billing.retry'] })
-    endPause()
+    pause.resolve()
     const { exitCode, notes } = await first
     expect([exitCode, notes.at(-1)]).toEqual([
       1,

@@ -89,7 +89,7 @@ export function doctorCommand(program: Command, wiring: Wiring): void {
     )
   wiring.details(
     command,
-    'Pass the options that you would pass to start. The checks cover the Node.js version, native ' +
+    "Pass doctor the options that you would pass to 'millrace start'. The checks cover the Node.js version, native " +
       'addons, the open file limit, memory, ports, security settings, the data directory, disk ' +
       'space, fsync latency and the clock. Each check reports ok, warn or FAIL. The exit code is 1 ' +
       'if any check fails.',

@@ -193,7 +193,7 @@ export function groupResetCommand(group: Command, wiring: Wiring): void {
     .argument('<group>', 'group ID')
     .alias('seek')
     .description("reset a group's committed offsets (dry run without --execute)")
-    .option('--to <position>', 'reset to this position (see below)')
+    .option('--to <position>', "reset the group's offsets to this position (see below)")
     .option(
       '--shift-by <number>',
       'move the committed offsets by this amount; negative values move back',
@@ -207,7 +207,7 @@ export function groupResetCommand(group: Command, wiring: Wiring): void {
       collectNames,
     )
     .option('-p, --partition <number>', 'only this partition; requires exactly one --topic', parseWhole)
-    .option('--execute', 'apply the new offsets')
+    .option('--execute', "commit the group's new offsets (default: dry run)")
     .action((name: string, options: ResetOptions) =>
       wiring.client(reset, (session) => groupResetOffsets(session, name, options)),
     )

@@ -74,7 +74,7 @@ async function groupDescribe(
   if (views > 1) throw new CliError('use only one of --summary, --by-topic or --commits', EXIT_USAGE)
   const names = await namedGroups(session, words, options)
   if (options.commits === true && names.length !== 1)
-    throw new CliError('--commits requires exactly one group', EXIT_USAGE)
+    throw new CliError('--commits requires exactly one group, whose committed offsets it prints', EXIT_USAGE)
   const groups: GroupDescription[] = []
   const exitCode = await forEachName(session, names, async (name) => {
     const group = await describeGroup(cluster, name)

@@ -37,16 +37,27 @@ async function limitCheck(
   const { descriptor, cost, priority, action, for: length, lease } = options
   if ((words.length === 0) === (descriptor === undefined))
     throw new CliError(
-      'specify the limits to check, either as NAME or NAME=KEY arguments or with --descriptor (not both)',
+      'specify the rate limits to check, either as NAME or NAME=KEY arguments or with --descriptor ATTRIBUTE=VALUE (not both)',
       EXIT_USAGE,
     )
   const target = descriptor === undefined ? { levels: words.map(levelOf) } : { descriptor }
   const check = { ...target, cost, priority, action, for: length, lease }
-  const answer = await new LimitsClient(io, options).check(check)
+  const answer = await new LimitsClient(io, options).check(check).catch((error: unknown) => {
+    throw withKeyHint(error, words)
+  })
   const isQuestion = action === undefined
   if (json) await io.out(`${JSON.stringify(answer)}\n`)
   else await io.out(`${isQuestion ? verdictText(answer) : leftText(answer)}\n`)
   return answer.allowed || !isQuestion ? EXIT_OK : EXIT_FAILED
+}
+
+/** Suggests `login=ann` if `login ann` failed because `ann` is not a rate limit. */
+function withKeyHint(error: unknown, words: readonly string[]): unknown {
+  if (!(error instanceof CliError)) return error
+  const index = words.findIndex((word) => error.message === `rate limit ${word} does not exist`)
+  const name = words[index - 1]
+  if (name === undefined || name.includes('=')) return error
+  return new CliError(`${error.message}; if it is a key, write ${name}=${words[index]}`, error.exitCode)
 }
 
 /** `login=ann` is the limit `login` for the key `ann`. */
@@ -54,7 +65,10 @@ function levelOf(text: string): { readonly name: string; readonly key?: string }
   const equals = text.indexOf('=')
   const name = equals < 0 ? text : text.slice(0, equals)
   if (!isName(name))
-    throw new CliError(`invalid limit name '${name}': use NAME or NAME=KEY, such as login=ann`, EXIT_USAGE)
+    throw new CliError(
+      `invalid rate limit name '${name}': use NAME or NAME=KEY, such as login=ann`,
+      EXIT_USAGE,
+    )
   return equals < 0 ? { name } : { name, key: text.slice(equals + 1) }
 }
 
@@ -64,12 +78,14 @@ function verdictText(answer: CheckAnswer): string {
     return `${allowed ? 'allowed' : 'rejected'} by the on_error fallback because the rate limiter is unavailable: ${error}`
   if (allowed) return `allowed: ${leftText(answer)}${lease === undefined ? '' : `\nlease: ${lease}`}`
   const when =
-    retryAfterMs === null ? 'a retry cannot succeed at this cost' : `retry in ${formatDuration(retryAfterMs)}`
+    retryAfterMs === null
+      ? 'a retry cannot succeed at this cost (--cost)'
+      : `retry in ${formatDuration(retryAfterMs)}`
   return `rejected by ${rejectedBy.join(' and ')}: ${leftText(answer)}; ${when}`
 }
 
 function leftText({ name, limit, remaining }: CheckAnswer): string {
-  return name === null ? 'no limit applies' : `${remaining} of ${limit} remaining in ${name}`
+  return name === null ? 'no rate limit applies' : `${remaining} of ${limit} remaining in ${name}`
 }
 
 /** The `limit check` command, of which `command` has the name and the options of all its like. */
@@ -78,16 +94,28 @@ export function limitCheckCommand(command: Command, wiring: Wiring): void {
     .description('check a request against rate limits; exit code 1 if it is rejected')
     .option(
       '--descriptor <name=value>',
-      'check every limit that matches this request attribute; repeatable',
+      'check every rate limit that matches this request attribute, such as user=ann; repeatable',
       collectPair,
     )
-    .option('--cost <number>', 'units to consume; 0 only reads the remaining quota (default: 1)', parseWhole)
-    .option('--priority <name>', 'priority of the request, for limits created with --share')
-    .addOption(
-      new Option('--action <name>', "change the key's usage instead of checking it").choices(ACTIONS),
+    .option(
+      '--cost <number>',
+      'units of the rate limit to consume; 0 only reads the remaining quota (default: 1)',
+      parseWhole,
     )
-    .option('--for <duration>', 'how long --action block rejects the key, such as 10m')
-    .option('--lease <lease>', 'lease to free with --action release, as returned by an earlier check')
+    .option(
+      '--priority <name>',
+      'priority of the request, for rate limits that give each priority a share (limit set --share)',
+    )
+    .addOption(
+      new Option('--action <name>', "change the key's rate limit usage instead of checking it").choices(
+        ACTIONS,
+      ),
+    )
+    .option('--for <duration>', 'with --action block: how long the rate limit rejects the key, such as 10m')
+    .option(
+      '--lease <lease>',
+      'with --action release: the lease ID that `limit check` printed when it took a slot of a concurrency limit',
+    )
     .action((words: string[], options: CheckOptions) =>
       wiring.local(command, (io, json) => limitCheck(io, json, words, options)),
     )

@@ -20,19 +20,24 @@ async function limitImport(io: Io, json: boolean, file: string, options: ImportO
     throw new CliError(`${file} is not a valid Envoy ratelimit configuration: ${read}`)
   const { rules, problems } = read
   for (const problem of problems)
-    io.note(json ? JSON.stringify({ skipped: problem }) : `unsupported descriptor: ${problem}`)
+    io.note(
+      json
+        ? JSON.stringify({ skipped: problem })
+        : `unsupported descriptor in the Envoy configuration: ${problem}`,
+    )
   if (problems.length > 0 && !skipUnsupported && !dryRun)
     throw new CliError(
-      'no limits were imported because some descriptors are unsupported; pass --skip-unsupported to import the others',
+      'no rate limits were imported because some Envoy descriptors are unsupported; pass --skip-unsupported to import the others',
     )
   const domain = options.domain ?? read.domain
   const client = new LimitsClient(io, { ...options, domain })
   for (const rule of rules) {
     const done = dryRun ? 'would create' : await client.set(rule)
     if (json) await io.out(`${JSON.stringify(rule)}\n`)
-    else io.note(`${done} limit ${rule.name}: ${fieldsOf(rule).join(', ')}`)
+    else io.note(`${done} rate limit ${rule.name}: ${fieldsOf(rule).join(', ')}`)
   }
-  if (!json) io.note(`${rules.length} ${rules.length === 1 ? 'limit' : 'limits'} in domain ${domain}`)
+  if (!json)
+    io.note(`${rules.length} ${rules.length === 1 ? 'rate limit' : 'rate limits'} in domain ${domain}`)
   return EXIT_OK
 }
 
@@ -51,8 +56,11 @@ async function parsedYaml(file: string): Promise<unknown> {
 export function limitImportCommand(command: Command, wiring: Wiring): void {
   command
     .description('import rate limits from an Envoy ratelimit configuration file')
-    .option('--dry-run', 'show the limits that would be created, without creating them')
-    .option('--skip-unsupported', 'skip descriptors that cannot be converted, instead of failing')
+    .option('--dry-run', 'show the rate limits that would be created, without creating them')
+    .option(
+      '--skip-unsupported',
+      'skip Envoy descriptors that cannot be converted to rate limits, instead of failing',
+    )
     .action((file: string, options: ImportOptions) =>
       wiring.local(command, (io, json) => limitImport(io, json, file, options)),
     )

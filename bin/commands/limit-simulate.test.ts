@@ -30,7 +30,7 @@ const say = (words: string) => sayTo(broker.port, `limit simulate ${words}`)
 describe('limit simulate', () => {
   it('runs all partitions against a limit, in the order of their times', async () => {
     const said = await say('requests --limit 1 --window 10s --by all')
-    expect(said.notes).toEqual(['the limit would have rejected 3 of 6 records, from 1 key'])
+    expect(said.notes).toEqual(['the rate limit would have rejected 3 of 6 records, from 1 key'])
     expect(said.lines).toEqual(['KEY  REJECTED  FIRST', '-           3  2023-11-14T22:13:25.000Z'])
   })
 
@@ -42,7 +42,7 @@ describe('limit simulate', () => {
 
   it('looks at a part of the topic', async () => {
     const said = await say('requests --limit 1 --window 1h --from @1700000005000 --until @1700000020000')
-    expect(said.notes).toEqual(['the limit would have rejected 1 of 3 records, from 1 key'])
+    expect(said.notes).toEqual(['the rate limit would have rejected 1 of 3 records, from 1 key'])
   })
 
   it.each([

@@ -53,7 +53,7 @@ async function limitSimulate(session: Session, topic: string, options: SimulateO
   const heading = [{ title: 'KEY', name: true }, { title: 'REJECTED', numeric: true }, { title: 'FIRST' }]
   if (rows.length > 0) await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   const whose = rejected === 0 ? '' : `, from ${rejectedKeyCount} ${rejectedKeyCount === 1 ? 'key' : 'keys'}`
-  io.note(`the limit would have rejected ${rejected} of ${checked} records${whose}`)
+  io.note(`the rate limit would have rejected ${rejected} of ${checked} records${whose}`)
   return EXIT_OK
 }
 
@@ -118,12 +118,16 @@ export function limitSimulateCommand(group: Command, wiring: Wiring): void {
     .description('replay a topic against a rate limit to see which keys it would reject')
     .option(
       '--by <source>',
-      'what to limit by: key (default), all, header:NAME or value:FIELD (JSON)',
+      'what to rate-limit records by: key (default), all, header:NAME or value:FIELD (JSON)',
       parseBy,
     )
-    .option('--from <position>', 'start position, in the same format as consume --from', 'beginning')
-    .option('--until <position>', 'end position', 'end')
-    .option('--top <count>', 'number of keys to show', parseCount, 20)
+    .option(
+      '--from <position>',
+      'position in the topic to start at, in the same format as consume --from',
+      'beginning',
+    )
+    .option('--until <position>', 'position in the topic to stop at', 'end')
+    .option('--top <count>', 'number of most-rejected keys to show', parseCount, 20)
     .action((topic: string, options: SimulateOptions) =>
       wiring.client(command, (session) => limitSimulate(session, topic, options)),
     )

@@ -31,8 +31,8 @@ async function limitTop(io: Io, json: boolean, name: string, options: TopOptions
   const seconds = formatDuration(Math.round(overMs / 1_000) * 1_000)
   io.note(
     rows.length === 0
-      ? `no requests were ${options.by === 'used' ? 'allowed' : 'rejected'} in the last ${seconds}`
-      : `totals for the last ${seconds}`,
+      ? `no requests were ${options.by === 'used' ? 'allowed' : 'rejected'} in the last ${seconds} by this rate limit`
+      : `rate limit totals for the last ${seconds}`,
   )
   return EXIT_OK
 }
@@ -42,11 +42,11 @@ export function limitTopCommand(command: Command, wiring: Wiring): void {
   command
     .description('show the busiest keys of a rate limit in the last 1 to 2 minutes')
     .addOption(
-      new Option('--by <metric>', 'sort keys by allowed cost (used) or rejected cost')
+      new Option('--by <metric>', 'sort rate limit keys by units allowed (used) or units rejected')
         .choices(['used', 'rejected'])
         .default('used'),
     )
-    .option('--top <count>', 'number of keys to show, at most 400', parseCount, 20)
+    .option('--top <count>', 'number of rate limit keys to show, at most 400', parseCount, 20)
     .action((name: string, options: TopOptions) =>
       wiring.local(command, (io, json) => limitTop(io, json, name, options)),
     )

@@ -19,7 +19,8 @@ async function limitWatch(io: Io, json: boolean, options: DomainOptions): Promis
   try {
     for await (const limits of new LimitsClient(io, options).watch(stop.signal)) {
       const atMs = io.environment.wallMs()
-      if (before === null) io.note(`watching ${limits.length} ${limits.length === 1 ? 'limit' : 'limits'}`)
+      if (before === null)
+        io.note(`watching ${limits.length} ${limits.length === 1 ? 'rate limit' : 'rate limits'}`)
       else
         for (const { name, counts } of limits) {
           const gained = gainedOf(counts, before.get(name))
@@ -55,7 +56,7 @@ function textOf(atMs: number, name: string, gained: Gained): string {
 /** The `limit watch` command, of which `command` has the name and the options of all its like. */
 export function limitWatchCommand(command: Command, wiring: Wiring): void {
   command
-    .description('print the number of allowed and rejected checks every second')
+    .description('print the number of allowed and rejected rate limit checks every second')
     .action((options: DomainOptions) => wiring.local(command, (io, json) => limitWatch(io, json, options)))
   wiring.example(command, 'millrace limit watch')
 }

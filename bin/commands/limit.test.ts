@@ -24,16 +24,28 @@ const say = (words: string) => sayTo(broker.port, `limit ${words} --http ${broke
 describe('millrace limit', () => {
   it.each(['leaky_bucket', 'sliding_window'])('accepts the algorithm %s', async (name) => {
     const { notes } = await say(`set ${name} --algorithm ${name} --limit 2 --window 1h --domain aliases`)
-    expect(notes).toEqual([`created limit ${name}: algorithm ${name}, limit 2, window 1h`])
+    expect(notes).toEqual([`created rate limit ${name}: algorithm ${name}, limit 2, window 1h`])
+  })
+
+  it('suggests NAME=KEY if a key is passed as a separate argument', async () => {
+    await say('set login --limit 3 --window 1h --domain hint')
+    expect(await say('check login alice --domain hint')).toMatchObject({
+      exitCode: 3,
+      notes: ['error: rate limit alice does not exist; if it is a key, write login=alice'],
+    })
+    for (const words of ['alice', 'login=bob alice'])
+      expect((await say(`check ${words} --domain hint`)).notes).toEqual([
+        'error: rate limit alice does not exist',
+      ])
   })
 
   it('makes limits, lists and describes them, and takes them away', async () => {
     const own = (words: string) => say(`${words} --domain own`)
-    expect((await own('list')).notes).toEqual(['no limits'])
+    expect((await own('list')).notes).toEqual(['no rate limits'])
     const made = await own('set login --limit 3 --window 1h')
     expect([made.exitCode, made.notes]).toEqual([
       0,
-      ['created limit login: algorithm token_bucket, limit 3, window 1h'],
+      ['created rate limit login: algorithm token_bucket, limit 3, window 1h'],
     ])
     await own('set jobs --algorithm concurrency --limit 2 --lease 1m --match team=* --share low=0.5')
     await own('check login=ann --cost 3')
@@ -54,9 +66,12 @@ describe('millrace limit', () => {
       '  rejected 0',
       '  tracked keys 0',
     ])
-    expect((await own('set login --limit 5 --window 1h')).notes[0]).toContain('replaced limit login')
+    expect((await own('set login --limit 5 --window 1h')).notes[0]).toContain('replaced rate limit login')
     expect(jsonOf(await own('describe login --json'))).toMatchObject([{ limit: 5, counts: { rejected: 1 } }])
-    expect((await own('delete login jobs')).notes).toEqual(['deleted limit login', 'deleted limit jobs'])
+    expect((await own('delete login jobs')).notes).toEqual([
+      'deleted rate limit login',
+      'deleted rate limit jobs',
+    ])
     expect(jsonOf(await own('list --json'))).toEqual([])
   })
 
@@ -69,7 +84,7 @@ describe('millrace limit', () => {
     expect(rejected.exitCode).toBe(1)
     expect(rejected.out).toMatch(/^rejected by per-user: 0 of 2 remaining in per-user; retry in [\dm]+s\n$/)
     expect((await say('check per-user=ann --cost 3')).out).toContain('a retry cannot succeed at this cost')
-    expect((await say('check --descriptor path=/')).lines).toEqual(['allowed: no limit applies'])
+    expect((await say('check --descriptor path=/')).lines).toEqual(['allowed: no rate limit applies'])
     const reset = await say('check per-user=ann --action reset')
     expect([reset.exitCode, reset.lines]).toEqual([0, ['2 of 2 remaining in per-user']])
     const block = await say('check per-user=ann --action block --for 10m')
@@ -86,7 +101,7 @@ describe('millrace limit', () => {
     for (const check of ['ann', 'bob --cost 3', 'bob', 'bob']) await own(`check login=${check}`)
     const top = await own('top login')
     expect(top.lines).toEqual(['KEY  USED  REJECTED', 'bob     3         2', 'ann     1         0'])
-    expect(top.notes).toEqual([expect.stringMatching(/^totals for the last [12]m/)])
+    expect(top.notes).toEqual([expect.stringMatching(/^rate limit totals for the last [12]m/)])
     expect(jsonOf(await own('top login --by rejected --json'))).toEqual([
       { key: 'bob', used: 3, rejected: 2 },
     ])
@@ -103,21 +118,21 @@ describe('millrace limit', () => {
 
   it.each([
     ['set a', 2, 'limit is required'],
-    ['set a --limit 3', 2, 'window is required: a duration such as 1m'],
+    ['set a --limit 3', 2, 'window is required for a rate limit: a duration such as 1m'],
     ['set a --limit many --window 1m', 2, 'expected an integer'],
     ['set a --limit 3 --window 1m --algorithm magic', 2, 'Allowed choices are token_bucket'],
     ['set a --limit 3 --window 1m --share low=2', 2, 'with a fraction from 0 to 1'],
-    ['set __proto__ --limit 3 --window 1m', 2, 'the limit name must have'],
+    ['set __proto__ --limit 3 --window 1m', 2, 'the rate limit name must have'],
     ['set a --limit 3 --window 1m --domain ..', 2, 'domain must have'],
-    ['describe ..', 2, "invalid limit name '..': the name must have"],
+    ['describe ..', 2, "invalid rate limit name '..': the name must have"],
     ['top knwon', 3, 'did you mean known?'],
     ['top known --by name', 2, 'Allowed choices are used, rejected'],
-    ['delete knwon', 3, 'limit knwon does not exist; did you mean known?'],
-    ['check', 2, 'specify the limits to check'],
-    ['check known --descriptor a=b', 2, 'specify the limits to check'],
+    ['delete knwon', 3, 'rate limit knwon does not exist; did you mean known?'],
+    ['check', 2, 'specify the rate limits to check'],
+    ['check known --descriptor a=b', 2, 'specify the rate limits to check'],
     ['check known --action block', 2, 'the action "block" requires a "for" duration'],
     ['check knwon', 3, 'did you mean known?'],
-    ['check known:ann', 2, "invalid limit name 'known:ann': use NAME or NAME=KEY"],
+    ['check known:ann', 2, "invalid rate limit name 'known:ann': use NAME or NAME=KEY"],
   ])('refuses %s with what to do', async (words, exitCode, message) => {
     await say('set known --limit 1 --window 1m')
     const said = await say(words)
@@ -159,7 +174,7 @@ describe('limit watch', () => {
     const io = new FakeIo(environment)
     const watching = run(['limit', 'watch', '--http', http], io)
     await until(() => io.notes.length > 0, { environment })
-    expect(io.notes).toEqual(['watching 2 limits'])
+    expect(io.notes).toEqual(['watching 2 rate limits'])
     // Both in one request, and so in one second.
     await inTime(
       fetch(`${other.httpUrl}/v1/limit-checks`, {
@@ -209,10 +224,11 @@ descriptors:
 
   it('makes the limits of Envoy’s configuration in its domain', async () => {
     writeFileSync(file, TEXT)
-    const line = 'limit remote_address: algorithm fixed_window, limit 10, window 1s, match remote_address=*'
+    const line =
+      'rate limit remote_address: algorithm fixed_window, limit 10, window 1s, match remote_address=*'
     const dry = await say(`import ${file} --dry-run`)
-    expect(dry.notes).toEqual([`would create ${line}`, '1 limit in domain edge'])
-    expect((await say('list --domain edge')).notes).toEqual(['no limits'])
+    expect(dry.notes).toEqual([`would create ${line}`, '1 rate limit in domain edge'])
+    expect((await say('list --domain edge')).notes).toEqual(['no rate limits'])
     expect((await say(`import ${file}`)).notes[0]).toBe(`created ${line}`)
     const asked = await say('check --descriptor remote_address=10.0.0.1 --domain edge')
     expect(asked.lines).toEqual(['allowed: 9 of 10 remaining in remote_address'])
@@ -222,8 +238,10 @@ descriptors:
     writeFileSync(file, `${TEXT.replace('edge', 'part')}  - { key: a, rate_limit: { unit: blink } }\n`)
     const rejected = await say(`import ${file}`)
     expect(rejected.exitCode).toBe(1)
-    expect(rejected.notes[0]).toContain('unsupported descriptor: a: rate_limit.unit must be one of')
-    expect((await say('list --domain part')).notes).toEqual(['no limits'])
+    expect(rejected.notes[0]).toContain(
+      'unsupported descriptor in the Envoy configuration: a: rate_limit.unit must be one of',
+    )
+    expect((await say('list --domain part')).notes).toEqual(['no rate limits'])
     expect((await say(`import ${file} --skip-unsupported`)).exitCode).toBe(0)
     expect(jsonOf(await say('list --domain part --json'))).toHaveLength(1)
   })

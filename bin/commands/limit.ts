@@ -22,7 +22,7 @@ async function limitSet(
   const rule = ruleOf(name, options)
   const done = await new LimitsClient(io, options).set(rule)
   if (json) await io.out(`${JSON.stringify(rule)}\n`)
-  else io.note(`${done} limit ${name}: ${fieldsOf(rule).join(', ')}`)
+  else io.note(`${done} rate limit ${name}: ${fieldsOf(rule).join(', ')}`)
   return EXIT_OK
 }
 
@@ -34,7 +34,7 @@ async function limitList(io: Io, json: boolean, options: DomainOptions): Promise
     return EXIT_OK
   }
   if (limits.length === 0) {
-    io.note('no limits')
+    io.note('no rate limits')
     return EXIT_OK
   }
   const heading = [
@@ -71,7 +71,7 @@ async function limitDescribe(
   const client = new LimitsClient(io, options)
   const limits = names.length === 0 ? await client.list() : await inTurn(names, (name) => client.show(name))
   for (const limit of limits) await io.out(json ? `${JSON.stringify(limit)}\n` : textOf(limit))
-  if (limits.length === 0 && !json) io.note('no limits')
+  if (limits.length === 0 && !json) io.note('no rate limits')
   return EXIT_OK
 }
 
@@ -86,7 +86,7 @@ async function limitDelete(
   for (const name of names) {
     const limit = await client.delete(name)
     if (json) await io.out(`${JSON.stringify(limit)}\n`)
-    else io.note(`deleted limit ${name}`)
+    else io.note(`deleted rate limit ${name}`)
   }
   return EXIT_OK
 }
@@ -115,7 +115,7 @@ export function limitCommands(program: Command, wiring: Wiring): void {
   const command = (words: string): Command =>
     withHttpOption(group.command(words)).option(
       '--domain <name>',
-      'domain (namespace) of the limits; if omitted, the domain named default',
+      'domain (namespace) of the rate limits; if omitted, the domain named default',
     )
   const set = withRuleOptions(command('set <name>'))
     .description('create or replace a rate limit')
@@ -130,7 +130,7 @@ export function limitCommands(program: Command, wiring: Wiring): void {
   )
   const list = command('list')
     .alias('ls')
-    .description('list rate limits with their allowed and rejected counts')
+    .description('list rate limits with their allowed and rejected request counts')
     .action((options: DomainOptions) => wiring.local(list, (io, json) => limitList(io, json, options)))
   wiring.example(list, 'millrace limit list')
   const describe = command('describe [name...]')

@@ -53,7 +53,9 @@ describe('millrace lock run', () => {
     })
     await until(() => isOver, { environment, stepMs: 100 })
     expect(await exitCode).toBe(1)
-    expect(io.notes).toEqual(['error: lost lock lost, so sh was terminated'])
+    expect(io.notes).toEqual([
+      'error: lost lock lost, so sh was terminated; another client may now hold the lock',
+    ])
   })
 
   it('hands an interrupt on to the program, and waits for no lock any more', async () => {

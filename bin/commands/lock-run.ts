@@ -16,7 +16,10 @@ function lockRun(io: Io, name: string, words: readonly string[], options: AskOpt
       const variables = { MILLRACE_LOCK_TOKEN: String(token) }
       const graceMs = options.ttl * GRACE_SHARE
       const code = await runProgram(io, { words, variables, stopped: ask.signal, lost, graceMs })
-      if (lost.aborted) throw new CliError(`lost lock ${name}, so ${words[0]} was terminated`)
+      if (lost.aborted)
+        throw new CliError(
+          `lost lock ${name}, so ${words[0]} was terminated; another client may now hold the lock`,
+        )
       return code
     }),
   )

@@ -25,7 +25,7 @@ describe('millrace lock', () => {
     expect([second.exitCode, ...second.notes]).toEqual([1, `${held}; use --wait 30s to wait for it`])
     expect((await say('acquire report --wait 10ms')).notes).toEqual([held])
     expect((await say('get report')).out).toMatch(
-      new RegExp(`^report held by ann \\(token ${token}, expires in (?:1m00s|59.\\ds)\\)\\n$`),
+      new RegExp(`^report held by ann \\(fencing token ${token}, expires in (?:1m00s|59.\\ds)\\)\\n$`),
     )
     expect((await say('list')).lines[1]).toMatch(new RegExp(`^report +${token}  ann +\\S+ +0$`))
     expect((await say(`renew report ${token}`)).notes).toEqual(['renewed lock report for 1m00s'])
@@ -47,7 +47,7 @@ describe('millrace lock', () => {
     const watching = run(['lock', 'watch', 'seen', '--http', broker.httpUrl], io)
     await until(() => io.outText.includes('seen free\n'))
     await say('acquire seen --owner ann')
-    await until(() => io.outText.includes('seen held by ann (token '))
+    await until(() => io.outText.includes('seen held by ann (fencing token '))
     io.interrupt()
     expect(await advanceUntilSettled(environment, watching)).toBe(0)
     expect(io.outText.split('\n')).toHaveLength(3)
@@ -57,7 +57,7 @@ describe('millrace lock', () => {
     ['acquire a/b', 2, 'up to 200 letters, digits'],
     ['acquire a --ttl soon', 2, 'expected a duration such as'],
     ['acquire a --ttl 1ms', 2, 'ttl_ms must be >= 1000'],
-    ['release a 1', 1, 'the lock expired or was released'],
+    ['release a 1', 1, 'the token is wrong, or its lease expired or was released'],
   ])('refuses %s with what to do', async (words, exitCode, message) => {
     const said = await say(words)
     expect(said.notes.join('\n')).toContain(message)

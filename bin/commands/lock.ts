@@ -145,7 +145,7 @@ export function lockCommands(program: Command, wiring: Wiring): void {
     )
   wiring.details(
     acquire,
-    'Exits with code 1 if the lock is held and does not become free within --wait. Pass the printed token to `lock renew` and `lock release`.',
+    'Exits with code 1 if the lock is held and does not become free within --wait. Pass the printed fencing token to `lock renew` and `lock release`.',
   )
   wiring.example(acquire, 'millrace lock acquire report --owner alice --ttl 1m --wait 10s')
   const renew = command('renew <name>')
@@ -163,7 +163,7 @@ export function lockCommands(program: Command, wiring: Wiring): void {
     )
   wiring.details(
     release,
-    'To force the release of a lock whose holder has crashed, use the token shown by `lock get`.',
+    'To force the release of a lock whose holder has crashed, use the fencing token shown by `lock get`.',
   )
   wiring.example(release, 'millrace lock release report 7')
   const get = command('get <name...>')

@@ -157,7 +157,10 @@ describe('log repair', () => {
     const kept = `${path.slice(0, -'.log'.length)}.${length}.torn`
     const cut = `truncate ${path} at byte ${length}, saving 12 bytes of an incomplete write to ${kept}`
     const planned = await repair(fileSystem)
-    expect(planned).toMatchObject({ exitCode: 1, notes: ['dry run: pass --yes to apply these repairs'] })
+    expect(planned).toMatchObject({
+      exitCode: 1,
+      notes: ['dry run: pass --yes to apply these repairs to the log files'],
+    })
     expect(planned.lines).toContain(`would ${cut}`)
     expect(fileSystem.peek(path)).toHaveLength(length + 12)
     const done = await repair(fileSystem, true)
@@ -213,7 +216,7 @@ describe('log repair', () => {
   it('has nothing to do where all is well', async () => {
     expect(await repair(await written('closed'), true)).toMatchObject({
       exitCode: 0,
-      notes: ['nothing to repair'],
+      notes: ['nothing to repair in the log files'],
     })
   })
 })

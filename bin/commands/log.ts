@@ -96,11 +96,11 @@ export async function logRepair(
       if (await haveOtherCopies(fileSystem, path)) io.note(REFILLED)
     }
     if (remedies.length === 0) {
-      if (damaged === 0) io.note('nothing to repair')
+      if (damaged === 0) io.note('nothing to repair in the log files')
       return damaged > 0 ? EXIT_FAILED : EXIT_OK
     }
     if (options.yes !== true) {
-      io.note('dry run: pass --yes to apply these repairs')
+      io.note('dry run: pass --yes to apply these repairs to the log files')
       return EXIT_FAILED
     }
     return exitCodeOf(await check(io, fileSystem, path, false))
@@ -116,7 +116,7 @@ const ACTION_NAMES: Readonly<Record<Remedy['action'], string>> = {
 }
 
 const REFILLED =
-  "other brokers have replicas of this data: if one is intact, delete the damaged partition's directory here instead, and this broker will replicate it again on startup"
+  "other brokers have replicas of this data: if one is intact, delete the damaged partition's directory here instead of using --accept-loss, and this broker will replicate it again on startup"
 
 /** Says which records are not there any more, and with `isDone` has the logs go on without them. Resolves to how many offsets that are. */
 async function acceptLosses(
@@ -145,7 +145,7 @@ async function acceptLosses(
   if (count === 0) io.note('no records are missing, so --accept-loss has no effect')
   else if (!isDone)
     io.note(
-      `dry run: ${count} ${count === 1 ? 'offset' : 'offsets'} would be left permanently empty. Look for the records in a backup or on another broker first, then pass --yes to discard them`,
+      `dry run: ${count} ${count === 1 ? 'offset' : 'offsets'} would be left permanently empty by --accept-loss. Look for the damaged or missing records in a backup or on another broker first, then pass --yes to discard them`,
     )
   if (hasOthers && !isDone) io.note(REFILLED)
   return count
@@ -213,8 +213,8 @@ async function goOnWithoutOthers(
   if (copies.length === 0)
     io.note(
       shared.length === 0
-        ? 'nothing to recover: these partitions have no voting replicas on other brokers'
-        : 'nothing to recover: no partition needs to be recovered from this broker',
+        ? 'nothing to recover: these partitions have no voting replicas on other brokers, so they cannot have lost quorum and need no unsafe recovery'
+        : 'nothing to recover: no partition needs to be recovered from this broker, so unsafe recovery changed nothing',
     )
   else
     io.note(
@@ -241,7 +241,7 @@ function leaderless(io: Io, shared: readonly Copy[], lost: readonly number[] | u
     // Every broker follows the metadata, and without them nothing goes on.
     if (isVoter(group) || topic === METADATA_TOPIC) return true
     io.note(
-      `skipped ${topic} [${partition}]: this replica was still catching up (at offset ${endOffset}); name the partition explicitly to recover from it`,
+      `skipped ${topic} [${partition}]: this replica was still catching up (at offset ${endOffset}) and may lack records; name the partition explicitly to run unsafe recovery from it`,
     )
     return false
   })
@@ -414,7 +414,7 @@ export function logCommands(program: Command, wiring: Wiring): void {
     )
   wiring.details(
     checkCommand,
-    'Stop the broker first. The exit code is 1 if there is any finding other than a note:',
+    "Stop the broker first. The exit code is 1 if the check reports any finding other than 'note':",
     CHECK_FINDINGS_HELP,
   )
   wiring.example(checkCommand, 'millrace log check millrace-data')
@@ -429,9 +429,9 @@ function logRepairCommand(log: Command, wiring: Wiring): void {
     .option('--accept-loss', 'permanently discard damaged or missing records')
     .option(
       '--remove-other-replicas',
-      'make this the only replica, when the other replicas are permanently lost (see unsafe-recover)',
+      "make this broker's replica the only one, when the other replicas are permanently lost (see unsafe-recover)",
     )
-    .option('--yes', 'apply the repairs')
+    .option('--yes', 'apply the repairs to the log files (default: dry run)')
     .action((path: string, options: RepairOptions) =>
       wiring.local(repair, async (io, json) => logRepair(io, json, await localFileSystem(), path, options)),
     )

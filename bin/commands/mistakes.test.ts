@@ -128,12 +128,18 @@ describe('what is not there', () => {
   })
 })
 
-describe('options that do not go together', () => {
-  it('are told by the names that they have on the command line', async () => {
-    expect((await say('produce orders --idempotent --acks 1', { input: ['x\n'] })).notes).toEqual([
-      'error: an idempotent producer requires acks=all',
-    ])
-  })
+it.each([
+  ['', 1],
+  [' --acks all', 1],
+  [' --no-idempotent', 0],
+  [' --acks 1', 0],
+  [' --acks 0', 0],
+])('produce%s registers %i idempotent producers', async (flags, count) => {
+  const topic = `idempotence${flags.replaceAll(' ', '')}`
+  expect(await say(`produce ${topic}${flags}`, { input: ['x\n'] })).toMatchObject({ exitCode: 0 })
+  expect((await say(`consume ${topic} --from beginning -n 1`)).lines).toEqual(['x'])
+  const { exitCode, lines } = await say(`transaction producers ${topic} --json`)
+  expect([exitCode, lines.length]).toEqual([0, count])
 })
 
 it('a record on the command line is told to come by the input', async () => {

@@ -171,7 +171,7 @@ export function partitionMoveCommand(partition: Command, wiring: Wiring): void {
       'move replicas off this broker; applies to all partitions if none are given',
       parseWhole,
     )
-    .option('-d, --dry-run', 'show the plan without applying it')
+    .option('-d, --dry-run', 'show the reassignment plan without applying it')
     .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 10m')
     .option('--cancel', 'cancel reassignments in progress')
     .action((words: string[], options: MoveOptions) =>

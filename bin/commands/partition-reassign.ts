@@ -141,7 +141,7 @@ async function generatePlan(
     const staying = one.replicas.filter((id) => ids.includes(id))
     if (one.replicas.length > ids.length)
       throw new CliError(
-        `${one.topic} [${one.partition}] has ${one.replicas.length} replicas, but --brokers lists only ${ids.length}`,
+        `cannot generate a plan: ${one.topic} [${one.partition}] has ${one.replicas.length} replicas, but --brokers lists only ${ids.length}`,
         EXIT_USAGE,
       )
     return { ...one, replicas: placement.place(staying, one.replicas.length) }
@@ -156,11 +156,14 @@ export function partitionReassignCommand(partition: Command, wiring: Wiring): vo
     .command('reassign')
     .argument('[topic...]', 'topics for --generate')
     .description('reassign replicas with a kafka-reassign-partitions.sh plan file')
-    .option('--file <path>', 'JSON file with the plan, or with the topics for --generate')
+    .option('--file <path>', 'JSON file with the reassignment plan, or with the topics for --generate')
     .option('--execute', 'start the reassignment and print the previous assignment')
-    .option('--verify', 'check that the plan is complete and remove throttles; exit with code 1 if it is not')
-    .option('--cancel', "cancel the plan's unfinished reassignments")
-    .option('--generate', 'print a plan that places the topics on --brokers')
+    .option(
+      '--verify',
+      'check that the reassignment is complete and remove throttles; exit with code 1 if it is not',
+    )
+    .option('--cancel', 'cancel the unfinished reassignments of the plan in --file')
+    .option('--generate', 'print a reassignment plan that places the topics on --brokers')
     .option('--brokers <id,...>', 'IDs of the target brokers for --generate', collectWholes)
     .option(
       '--throttle <rate>',
@@ -173,9 +176,9 @@ export function partitionReassignCommand(partition: Command, wiring: Wiring): vo
     )
   wiring.details(
     command,
-    "A plan has Kafka's format:",
+    "A reassignment plan has Kafka's format:",
     '  {"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,4]}]}',
-    'To roll back, execute the previous assignment that --execute printed.',
+    'To roll back a reassignment, save the previous assignment that --execute prints, and execute it as a plan.',
   )
   wiring.example(
     command,

@@ -25,7 +25,7 @@ interface ProduceOptions {
   readonly partition?: number
   readonly acks: -1 | 0 | 1
   readonly compression: Compression
-  readonly idempotent?: boolean
+  readonly idempotent: boolean
   /** The key of every record. */
   readonly key?: string
   /** Whether each line is a record as `consume --json` prints it. */
@@ -133,7 +133,7 @@ async function wholeOf(chunks: AsyncIterable<Buffer>): Promise<Buffer> {
 
 function producerOptions(options: ProduceOptions): ProducerOptions {
   const { acks, compression } = options
-  return { acks, compression, idempotent: options.idempotent === true }
+  return { acks, compression, idempotent: options.idempotent && acks === -1 }
 }
 
 /** The topic that is written to: where it is not there, the first record has the broker create it, if that does so. */
@@ -394,8 +394,8 @@ export function produceCommand(program: Command, wiring: Wiring): void {
       new Option('-z, --compression <codec>', 'compression codec').choices(COMPRESSIONS).default('none'),
     )
     .option(
-      '--idempotent',
-      'use an idempotent producer, so that retries create no duplicates; requires --acks all',
+      '--no-idempotent',
+      'disable the idempotent producer, so a retry can store records twice; implied by --acks 1 and --acks 0',
     )
     .option('-Z, --empty-as-null', 'send empty values as null (tombstones in a compacted topic)')
     .option('--rate <number>', 'maximum records per second', parseCount)

@@ -94,7 +94,7 @@ export function profileCommands(program: Command, wiring: Wiring): void {
     )
     wiring.details(
       command,
-      'Open the file in Chrome DevTools. The broker must have been started with --http. It accepts ' +
+      'Open the profile in Chrome DevTools. The broker must have been started with --http. It accepts ' +
         'profile requests only from localhost, unless http.profiles.remote is set.',
     )
     wiring.example(

@@ -244,7 +244,7 @@ export function quotaCommands(program: Command, wiring: Wiring): void {
       `set the default quota for an entity type: ${KINDS_HELP}; repeatable`,
       collectDefault,
     )
-    .option('--cluster', 'enforce the byte rate across all brokers combined instead of per broker')
+    .option('--cluster', 'enforce the byte rate quota across all brokers combined instead of per broker')
     .option('--dry-run', 'validate the change without applying it')
     .action((pairs: string[], options: SetOptions & { name?: Given; default?: Given }) =>
       wiring.client(set, (session) => {

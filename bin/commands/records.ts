@@ -94,7 +94,7 @@ export function recordsCommands(program: Command, wiring: Wiring): void {
     .description('permanently delete the records before a position (dry run without --execute)')
     .requiredOption('-o, --before <position>', 'delete records before this position (see below)')
     .option('-p, --partition <number>', 'only this partition (default: all)', parseWhole)
-    .option('--execute', 'delete the records')
+    .option('--execute', 'delete the records (default: dry run)')
     .action((topic: string, options: RecordsDeleteOptions) =>
       wiring.client(remove, (session) => recordsDelete(session, topic, options)),
     )

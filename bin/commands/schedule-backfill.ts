@@ -43,12 +43,12 @@ async function scheduleBackfill(
 /** The `schedule backfill` command, of which `command` has the name and the options of all its like. */
 export function scheduleBackfillCommand(command: Command, wiring: Wiring): void {
   command
-    .description('run a schedule for a past time range')
+    .description('create the runs of a cron schedule for a past time range')
     .requiredOption(
       '--from <time>',
-      "start of the range, inclusive; in the schedule's time zone unless it has an offset",
+      "start of the time range to backfill, inclusive; in the schedule's time zone unless it has a UTC offset",
     )
-    .option('--until <time>', 'end of the range, exclusive (default: now)')
+    .option('--until <time>', 'end of the time range to backfill, exclusive (default: now)')
     .action((id: string, options: BackfillOptions) =>
       wiring.local(command, (io, json) => scheduleBackfill(io, json, id, options)),
     )

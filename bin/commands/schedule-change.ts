@@ -25,7 +25,7 @@ const DEEDS: readonly Deed[] = [
     description: 'run schedules now, even if they are paused',
     method: 'POST',
     path: '/trigger',
-    told: (_, answer) => `triggered run ${(answer as { readonly run_id: string }).run_id}`,
+    told: (_, answer) => `triggered schedule run ${(answer as { readonly run_id: string }).run_id}`,
   },
   {
     name: 'pause',

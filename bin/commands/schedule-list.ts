@@ -125,7 +125,7 @@ async function scheduleRuns(
   const chosen = { schedule: schedule ?? '', ...(state === undefined ? {} : { state }) }
   const { things: shown } = await listed<ShownRun>(http, '/v1/runs', 'runs', count, chosen)
   if (json) for (const run of shown) await io.out(`${JSON.stringify(run)}\n`)
-  else if (shown.length === 0) io.note('no runs')
+  else if (shown.length === 0) io.note('no schedule runs')
   else {
     const heading = [
       { title: 'SCHEDULE', name: true },
@@ -163,15 +163,15 @@ export function scheduleListCommands(begin: (words: string) => Command, wiring: 
   wiring.example(get, 'millrace schedule get report')
   const next = begin('next <name>')
     .description('show the next run times of an existing schedule')
-    .option('--count <count>', 'number of run times to show', parseCount, 10)
+    .option('--count <count>', 'number of upcoming run times to show', parseCount, 10)
     .action((id: string, options: NextOptions) =>
       wiring.local(next, (io, json) => scheduleNext(io, json, id, options)),
     )
   wiring.example(next, 'millrace schedule next report --count 3')
   const runs = begin('runs [name]')
     .description('list the recent and unfinished runs of one schedule or of all schedules')
-    .option('--count <count>', 'maximum number of runs to list', parseCount, 100)
-    .addOption(new Option('--state <state>', 'list only runs in this state').choices(RUN_STATES))
+    .option('--count <count>', 'maximum number of schedule runs to list', parseCount, 100)
+    .addOption(new Option('--state <state>', 'list only schedule runs in this state').choices(RUN_STATES))
     .action((id: string | undefined, options: RunsOptions) =>
       wiring.local(runs, (io, json) => scheduleRuns(io, json, id, options)),
     )

@@ -59,7 +59,9 @@ async function schedulePreview(
   if (rows.length > 0) await io.out(renderTable(titles, rows, { columns: io.columns, colour: io.colourOut }))
   if (schedule.timetable.kind === 'manual') io.note('a @manually schedule runs only when it is triggered')
   else if (rows.length < count)
-    io.note(rows.length === 0 ? 'the pattern has no upcoming runs' : 'the pattern has no further runs')
+    io.note(
+      rows.length === 0 ? 'the cron pattern has no upcoming runs' : 'the cron pattern has no further runs',
+    )
   return EXIT_OK
 }
 
@@ -95,7 +97,7 @@ export function schedulePreviewCommand(group: Command, wiring: Wiring): void {
     )
   wiring.details(
     command,
-    "Quote the pattern so that the shell does not expand *. A time without an offset, such as 2026-03-28T12:00, is read in the pattern's time zone.",
+    "Quote the cron pattern so that the shell does not expand *. A time without a UTC offset, such as 2026-03-28T12:00, is read in the pattern's time zone.",
   )
   wiring.example(
     command,

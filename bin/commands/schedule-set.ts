@@ -181,57 +181,60 @@ function objectOf(line: string, place: string): object {
 export function scheduleSetCommand(command: Command, wiring: Wiring): void {
   withTimesOptions(withZoneOption(command))
     .description('create or replace a schedule')
-    .option('--topic <name>', 'write a record to this topic on each run')
-    .option('--webhook <name>', 'send a record to this webhook on each run')
-    .option('--worker <name>', 'queue each run for the workers that use this name (see `schedule worker`)')
+    .option('--topic <name>', 'write a record to this topic each time the schedule runs')
+    .option('--webhook <name>', 'send a record to this webhook each time the schedule runs')
+    .option(
+      '--worker <name>',
+      'queue each schedule run for the worker processes that use this name (see `schedule worker`)',
+    )
     .option(
       '--lease <duration>',
-      "with --topic: retry the run unless the record's consumer completes or renews it within this time",
+      'with --topic: retry a schedule run unless the consumer of its record reports completion or renews the lease within this time',
       parseLength,
     )
-    .option('--key <text>', 'key of the record that each run writes')
-    .option('--value <text>', 'value of the record that each run writes, or the input for a worker')
+    .option('--key <text>', 'key of the record that each schedule run writes')
+    .option('--value <text>', 'value of the record that each schedule run writes, or the input for a worker')
     .option(
       '--header <name=value>',
-      'add a header to the record that each run writes; repeatable',
+      'add a header to the record that each schedule run writes; repeatable',
       collectPair,
     )
     .addOption(misfireOption())
     .option(
       '--misfire-window <duration>',
-      'with --misfire window: catch up only on runs that are at most this late (default: 366d)',
+      'with --misfire window: catch up only on missed schedule runs that are at most this late (default: 366d)',
       parseLength,
     )
     .option(
       '--misfire-max <count>',
-      'maximum number of missed runs to catch up on (default: 100)',
+      'maximum number of missed schedule runs to catch up on (default: 100)',
       parseCount,
     )
     .addOption(overlapOption())
     .option(
       '--priority <number>',
-      'run priority from 0 to 9; workers receive higher priorities first (default: 0)',
+      "priority of the schedule's runs, from 0 to 9; workers receive higher priorities first (default: 0)",
       parseWhole,
     )
     .option(
       '--attempts <count>',
-      'maximum number of attempts per run, including the first (default: 3)',
+      'maximum number of attempts per schedule run, including the first (default: 3)',
       parseCount,
     )
     .option(
       '--retry-delay <duration>',
-      'delay before the first retry of a failed run; doubles with each retry (default: 10s)',
+      'delay before the first retry of a failed schedule run; doubles with each retry (default: 10s)',
       parseLength,
     )
     .option(
       '--deadline <duration>',
-      'fail a run that has not finished within this time, including retries',
+      'fail a schedule run that has not finished within this time, including retries',
       parseLength,
     )
-    .option('--dead-letter <topic>', 'dead-letter topic for runs that fail permanently')
+    .option('--dead-letter <topic>', 'dead-letter topic for schedule runs that fail permanently')
     .option(
       '--after <name>',
-      'run after this schedule succeeds; append :failure or :completion for other outcomes; repeatable',
+      'run after the named schedule succeeds; use NAME:failure or NAME:completion for other outcomes; repeatable',
       collectNames,
     )
     .option('--any', 'run as soon as any one of the --after schedules finishes, instead of waiting for all')
@@ -246,20 +249,20 @@ export function scheduleSetCommand(command: Command, wiring: Wiring): void {
 }
 
 function misfireOption(): Option {
-  const help = 'how to catch up on runs missed while no broker was available (default: fire_once)'
+  const help = 'how to catch up on schedule runs missed while no broker was available (default: fire_once)'
   return new Option('--misfire <policy>', help).choices(MISFIRE_POLICIES)
 }
 
 function overlapOption(): Option {
-  const help = 'what to do if a run is due while the previous run is unfinished (default: skip)'
+  const help = 'what to do if a schedule run is due while the previous run is unfinished (default: skip)'
   return new Option('--overlap <policy>', help).choices(OVERLAP_POLICIES)
 }
 
 function addScheduleSetHelp(command: Command, wiring: Wiring): void {
   wiring.details(
     command,
-    'The pattern is a cron expression, or a shorthand such as @daily, @every 90m, @at <time> or @manually. Quote it so that the shell does not expand *. With --after, omit the pattern.',
-    'Specify exactly one of --topic, --webhook and --worker. The options --overlap, --priority, --attempts, --retry-delay and --deadline require --worker or --lease.',
+    "The schedule's pattern is a cron expression, or a shorthand such as @daily, @every 90m, @at <time> or @manually. Quote it so that the shell does not expand *. With --after, omit the pattern.",
+    "Specify exactly one of --topic, --webhook and --worker as the schedule's target. The options --overlap, --priority, --attempts, --retry-delay and --deadline require --worker or --lease.",
   )
   wiring.example(
     command,
@@ -279,7 +282,7 @@ export function scheduleImportCommand(command: Command, wiring: Wiring): void {
     )
   wiring.details(
     command,
-    'Schedules are saved in batches of up to 200. Each batch is atomic; the file as a whole is not.',
+    'Schedules are imported in batches of up to 200. Each batch is atomic; the file as a whole is not.',
   )
   wiring.example(command, 'millrace schedule import schedules.jsonl')
 }

@@ -212,18 +212,18 @@ export function scheduleWorkerCommand(command: Command, wiring: Wiring): void {
     .description('start a worker that executes a shell command for each scheduled run')
     .requiredOption(
       '--run <command>',
-      "shell command to execute for each run; receives the schedule's value on stdin",
+      "shell command to execute for each schedule run; receives the schedule's --value on stdin",
     )
     .addOption(
       new Option(
         '--lease <duration>',
-        'lease duration; if this worker stops renewing the lease, another worker can retry the run',
+        'lease duration for a schedule run; if this worker stops renewing the lease, another worker can retry the run',
       )
         .argParser(parseLength)
         .default(30_000, '30s'),
     )
     .addOption(
-      new Option('--count <count>', 'exit after this many runs')
+      new Option('--count <count>', 'exit after this many schedule runs')
         .argParser(parseCount)
         .default(Number.POSITIVE_INFINITY, 'no limit'),
     )
@@ -232,8 +232,8 @@ export function scheduleWorkerCommand(command: Command, wiring: Wiring): void {
     )
   wiring.details(
     command,
-    'The worker executes one run at a time. Start it on several hosts to share the work. Exit code 0 completes the run; any other exit code fails the attempt.',
-    'The command receives MILLRACE_RUN_ID, MILLRACE_SCHEDULE_ID, MILLRACE_SCHEDULED_FOR, MILLRACE_RUN_ATTEMPT and MILLRACE_RUN_TOKEN in its environment.',
+    'The worker executes one schedule run at a time. Start it on several hosts to share the work. If the shell command exits with code 0, the run is complete; any other exit code fails the attempt.',
+    "The worker's shell command receives MILLRACE_RUN_ID, MILLRACE_SCHEDULE_ID, MILLRACE_SCHEDULED_FOR, MILLRACE_RUN_ATTEMPT and MILLRACE_RUN_TOKEN in its environment.",
   )
   wiring.example(command, "millrace schedule worker reports --run './make-report'")
 }

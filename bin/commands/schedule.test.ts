@@ -56,9 +56,9 @@ describe('schedule preview', () => {
   })
 
   it.each([
-    [['@at 2026-01-01T00:00:00Z'], 'the pattern has no upcoming runs'],
-    [['@at 2027-01-01T00:00:00Z'], 'the pattern has no further runs'],
-    [['@at', '2027-01-01T00:00:00Z'], 'the pattern has no further runs'],
+    [['@at 2026-01-01T00:00:00Z'], 'the cron pattern has no upcoming runs'],
+    [['@at 2027-01-01T00:00:00Z'], 'the cron pattern has no further runs'],
+    [['@at', '2027-01-01T00:00:00Z'], 'the cron pattern has no further runs'],
     [['@manually'], 'a @manually schedule runs only when it is triggered'],
   ])('says of %s that %s', async (words, note) => {
     const said = await say('preview', ...words)
@@ -152,7 +152,7 @@ describe('schedules of a broker', () => {
     expect((await sayTheBroker('resume tea')).notes).toEqual([
       'resumed schedule tea, next run: 2199-01-01T00:00:00.000Z',
     ])
-    expect((await sayTheBroker('trigger tea')).notes[0]).toMatch(/^triggered run tea@20/)
+    expect((await sayTheBroker('trigger tea')).notes[0]).toMatch(/^triggered schedule run tea@20/)
     await sayTheBroker('set old @yearly --zone Asia/Tokyo --topic jobs')
     expect((await sayTheBroker('backfill old --from 2020-01-01 --until 2021-01-01')).notes).toEqual([
       'backfilling 1 run of schedule old',

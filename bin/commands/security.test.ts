@@ -32,7 +32,7 @@ const contentsOf = (directory: string): Record<string, string> =>
 
 it('init makes a broker to which its admin alone can log in, and the files for it', async () => {
   const dir = join(testDirectory(), 'security')
-  const broker = await startSecureBroker(dir)
+  const broker = await startSecureBroker(dir, { 'http.listener': 'localhost:0' })
   for (const name of readdirSync(dir)) expect(statSync(join(dir, name)).mode & 0o777).toBe(0o600)
   try {
     const ask = ['--bootstrap', `localhost:${broker.port}`, '--command-config']
@@ -41,8 +41,18 @@ it('init makes a broker to which its admin alone can log in, and the files for i
     expect((await say(...ask, join(dir, 'kcat.conf'), 'topic', 'list')).out).toContain('orders')
     const wrong = join(dir, 'wrong')
     writeFileSync(wrong, readFileSync(config, 'utf8').replace(/password="/, 'password="x'))
-    expect((await say(...ask, wrong, 'topic', 'list')).notes).toContain('cannot authenticate as admin')
-    expect((await say(...ask, '', 'topic', 'list')).notes).toContain('the listener may require TLS')
+    expect((await say(...ask, wrong, 'topic', 'list')).notes).toContain(
+      'cannot authenticate as admin: wrong user name or password',
+    )
+    expect((await say(...ask, '', 'topic', 'list')).notes).toMatch(
+      /the listener may require TLS.*pass TLS and login settings with --command-config FILE/,
+    )
+    const overHttp = ['acl', 'list', '--http', `https://localhost:${broker.broker.http!.port}`]
+    expect((await say(...ask, wrong, ...overHttp)).notes).toContain('the broker rejected the credentials')
+    expect((await say(...ask, '', ...overHttp)).notes).toContain('pass TLS and login settings')
+    const noLogin = join(dir, 'no-login')
+    writeFileSync(noLogin, `security.protocol=SSL\nssl.ca.location=${join(dir, 'ca.pem')}\n`)
+    expect((await say(...ask, noLogin, ...overHttp)).notes).toContain('pass credentials with')
   } finally {
     await broker.stop()
   }

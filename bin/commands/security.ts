@@ -40,7 +40,7 @@ async function securityInit(
   const settings = parseProperties(files.read('broker.properties') ?? '')
   if (number > 1 && settings.size === 0)
     throw new CliError(
-      `${files.directory} has no broker.properties for the first broker; run 'millrace security init' without --broker first`,
+      `cannot add a broker: ${files.directory} has no broker.properties for the first broker (node 1); run 'millrace security init' without --broker first`,
       EXIT_USAGE,
     )
   await makeCertificates(io, files, broker, host)
@@ -95,7 +95,7 @@ export function securityCommands(program: Command, wiring: Wiring): void {
     .description('generate TLS certificates, an admin user, and config files for a broker and its clients')
     .option(
       '--dir <directory>',
-      'output directory; existing files are kept, but a broker certificate that expires within 30 days is renewed',
+      'output directory for certificates and config files; existing files are kept, but a broker certificate that expires within 30 days is renewed',
       SECURITY_DEFAULT,
     )
     .option(

@@ -180,7 +180,7 @@ export function startCommand(program: Command, wiring: Wiring): void {
     )
     .option(
       '--insecure',
-      'allow unauthenticated access from other machines, on every listener and the HTTP API',
+      'allow unauthenticated clients on other machines; most administration over HTTP and the Redis protocol stays localhost-only',
     )
     .option(
       '--peer <host:port>',

@@ -45,7 +45,7 @@ it('a token lets its owner in until it is ended, and is renewed by others', asyn
   ])
 
   expect((await say(`token expire ${token}`, 'alice', 'a')).notes).toEqual([
-    `token ${token} is no longer valid`,
+    `delegation token ${token} is no longer valid`,
   ])
   expect((await say('topic list', token, password, true)).exitCode).not.toBe(0)
   expect((await say('token list', 'alice', 'a')).notes).toEqual(['no delegation tokens'])

@@ -31,7 +31,7 @@ async function tokenCreate(session: Session, options: CreateOptions): Promise<nu
   }
   await io.out(`username  ${token.id}\npassword  ${password}\n`)
   io.note(
-    `this token authenticates as ${token.owner} (use SCRAM with tokenauth=true); it expires at ${timeText(token.expiresMs)} unless renewed`,
+    `this delegation token authenticates as ${token.owner} (use SCRAM with tokenauth=true); it expires at ${timeText(token.expiresMs)} unless renewed`,
   )
   return EXIT_OK
 }
@@ -71,7 +71,7 @@ async function tokenRenew(session: Session, ids: readonly string[], period?: str
   return forEachName(session, ids, async (id) => {
     const expiresMs = await renewToken(session.cluster, id, periodMs)
     if (session.json) await session.io.out(`${JSON.stringify({ token: id, expires: timeText(expiresMs) })}\n`)
-    else session.io.note(`token ${id} expires at ${timeText(expiresMs)}`)
+    else session.io.note(`delegation token ${id} expires at ${timeText(expiresMs)}`)
   })
 }
 
@@ -80,7 +80,7 @@ async function tokenExpire(session: Session, ids: readonly string[]): Promise<nu
   return forEachName(session, ids, async (id) => {
     await expireToken(session.cluster, id)
     if (session.json) await session.io.out(`${JSON.stringify({ token: id, expired: true })}\n`)
-    else session.io.note(`token ${id} is no longer valid`)
+    else session.io.note(`delegation token ${id} is no longer valid`)
   })
 }
 
@@ -116,12 +116,12 @@ export function tokenCommands(program: Command, wiring: Wiring): void {
     .description('create a delegation token and print its username and password')
     .option(
       '--owner <user>',
-      'create the token for another user; requires create-tokens permission on that user',
+      'create the delegation token for another user; requires create-tokens permission on that user',
     )
-    .option('--renewer <user...>', 'other users who can renew or expire the token')
+    .option('--renewer <user...>', 'other users who can renew or expire the delegation token')
     .option(
       '--lifetime <duration>',
-      "maximum lifetime, including renewals (default: the broker's delegation.token.max.lifetime.ms)",
+      "maximum lifetime of the token, including renewals (default: the broker's delegation.token.max.lifetime.ms)",
     )
     .action((options: CreateOptions) => wiring.client(create, (session) => tokenCreate(session, options)))
   wiring.example(create, 'millrace token create --renewer scheduler --lifetime 2d')
@@ -136,7 +136,7 @@ export function tokenCommands(program: Command, wiring: Wiring): void {
     .description('extend the expiry time of delegation tokens')
     .option(
       '--for <duration>',
-      "new lifetime from now (default and maximum: the broker's delegation.token.expiry.time.ms)",
+      "new lifetime of the token from now (default and maximum: the broker's delegation.token.expiry.time.ms)",
     )
     .action((ids: string[], options: { readonly for?: string }) =>
       wiring.client(renew, (session) => tokenRenew(session, ids, options.for)),

@@ -47,7 +47,7 @@ async function topicCreate(
     const made = await createOne(session, shape, options).catch((error) => {
       if (isKafkaError(error, 'TOPIC_ALREADY_EXISTS'))
         session.io.note(
-          `pass --if-not-exists to keep the existing topic ${name} and create only ${name}.delay`,
+          `pass --if-not-exists to keep the existing topic ${name} and create only ${name}.delay, the topic that holds its delayed records`,
         )
       throw error
     })
@@ -72,7 +72,7 @@ async function createRoom(
     if (configs['delayed.target'] !== target) {
       const change = `millrace config set topic ${room.name} delayed.target=${target}`
       session.io.note(
-        `topic ${room.name} exists but is not a delay topic for ${target}: to make it one, run '${change}'`,
+        `topic ${room.name} exists but is not a delay topic for ${target}: to make it one, run '${change}'. Its records are then delivered to ${target} when they are due`,
       )
       throw error
     }

@@ -40,7 +40,7 @@ export async function unsafeRecover(
   for (const [at, path] of paths.entries())
     if ((await fileSystem.stat(path)) === null)
       throw new CliError(
-        `no replica of ${partitions[at]} found in ${root}: nothing was changed`,
+        `no replica of ${partitions[at]} found in ${root}: nothing was changed by unsafe-recover`,
         EXIT_NOT_FOUND,
       )
   let exitCode = EXIT_OK
@@ -54,7 +54,7 @@ export async function unsafeRecover(
   }
   if (isDone && exitCode === EXIT_OK && !json)
     io.note(
-      'now restart this broker, then start the lost brokers with empty data directories and their old IDs',
+      'unsafe recovery is complete: now restart this broker, then start the lost brokers with empty data directories and their old IDs',
     )
   return exitCode
 }
@@ -68,10 +68,10 @@ export function unsafeRecoverCommand(program: Command, wiring: Wiring): void {
     .argument('[topic:partition...]', 'recover only these partitions')
     .option(
       '--lost-brokers <id,...>',
-      'IDs of the permanently lost brokers; only partitions with no quorum without them are recovered',
+      'IDs of the permanently lost brokers; only partitions that have no quorum without these brokers are recovered',
       collectWholes,
     )
-    .option('--yes', 'perform the recovery (default: dry run)')
+    .option('--yes', 'perform the unsafe recovery (default: dry run)')
     .action((directory: string, partitions: string[], { yes, lostBrokers }: RecoverOptions) =>
       wiring.local(recover, async (io, json) => {
         const { nodeFileSystem } = await import('../../src/storage/files/node-file-system.ts')
@@ -80,11 +80,11 @@ export function unsafeRecoverCommand(program: Command, wiring: Wiring): void {
     )
   wiring.details(
     recover,
-    "Use this only when a majority of a partition's replicas is permanently lost. Run it on one " +
+    "Use unsafe-recover only when a majority of a partition's replicas is permanently lost. Run it on one " +
       'surviving broker. Records stored only on the lost brokers are lost, even if they were ' +
       'acknowledged. Never start those brokers with their old data again.',
     'With up to three brokers, --lost-brokers defaults to all other brokers. A replica that was ' +
-      'still catching up is used only if you name its partition.',
+      'still catching up is used for recovery only if you name its partition.',
   )
   wiring.example(
     recover,

@@ -90,7 +90,7 @@ export function userDeleteCommand(group: Command, wiring: Wiring): void {
   const remove = group
     .command('delete <name...>')
     .description(
-      'delete users with their API keys and tokens, and list the ACLs, roles and quotas that remain',
+      'delete users with their API keys and delegation tokens, and list the ACLs, roles and quotas that remain',
     )
     .action((names: string[]) => wiring.client(remove, (session) => userDelete(session, names)))
   wiring.example(remove, 'millrace user delete alice')

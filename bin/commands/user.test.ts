@@ -86,11 +86,19 @@ describe('millrace user --files', () => {
     expect([added.exitCode, added.notes]).toEqual([0, ['added user bob']])
     const names = ['ca.pem', 'client.properties', 'curl.conf', 'kafkajs.mjs', 'kcat.conf', 'redis-cli.sh']
     expect(added.lines.sort()).toEqual(names.map((name) => join(directory, name)))
-    expect(readdirSync(directory).sort()).toEqual(names)
+    expect(readdirSync(directory).sort()).toEqual(['.gitignore', ...names])
     for (const path of added.lines) expect(statSync(path).mode & 0o777).toBe(0o600)
     expect(readFileSync(join(directory, 'ca.pem'))).toEqual(readFileSync(join(security, 'ca.pem')))
     const asBob = await sayAs(join(directory, 'client.properties'), 'user list')
     expect(asBob.notes.join()).toContain('CLUSTER_AUTHORIZATION_FAILED')
+  })
+
+  it('reports a missing ACL as denied access, not as a missing topic', async () => {
+    const directory = join(testDirectory(), 'frank')
+    await admin(`user add frank --files ${directory}`)
+    const config = join(directory, 'client.properties')
+    const { notes } = await sayTo(broker.port, `produce jobs --command-config ${config}`, { input: ['x\n'] })
+    expect(notes.at(-1)).toContain('cannot access topic jobs: the user is not authorized')
   })
 
   it('writes nothing over, and then changes nobody', async () => {

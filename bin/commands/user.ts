@@ -124,7 +124,7 @@ export function userCommands(program: Command, wiring: Wiring): void {
     )
   wiring.details(
     add,
-    "The user can authenticate with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. If the broker has an authorizer, grant permissions with 'millrace acl add'.",
+    "The new user can authenticate with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. If the broker has an authorizer, grant permissions with 'millrace acl add'.",
     '--files requires a SASL_SSL connection. It writes ca.pem and settings for Java, kcat, KafkaJS, curl and redis-cli, and never overwrites a file.',
   )
   wiring.example(
@@ -145,7 +145,7 @@ export function userCommands(program: Command, wiring: Wiring): void {
     )
   wiring.details(
     passwd,
-    "Open Kafka connections stay authenticated until they close or connections.max.reauth.ms passes. The user's API keys and delegation tokens remain valid.",
+    "After a password change, open Kafka connections stay authenticated until they close or connections.max.reauth.ms passes. The user's API keys and delegation tokens remain valid.",
   )
   wiring.example(passwd, 'millrace user passwd alice')
   userDeleteCommand(user, wiring)

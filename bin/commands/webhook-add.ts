@@ -58,7 +58,7 @@ async function webhookAdd(
     `${isNew ? 'created' : 'updated'} webhook ${id}: delivers ${shown.topics.join(', ')} to ${shown.url}`,
   )
   for (const topic of shown.state.missing_topics)
-    io.note(`topic ${topic} does not exist yet; delivery starts when it is created`)
+    io.note(`topic ${topic} does not exist yet; webhook delivery starts when it is created`)
   // Whoever has given it knows it.
   if (shown.secret !== undefined && !('secret' in definition)) await showSecret(io, shown.secret)
   return EXIT_OK
@@ -66,7 +66,9 @@ async function webhookAdd(
 
 /** Prints a secret that can't be asked for again, and tells what it is for. */
 export async function showSecret(io: Io, secret: string): Promise<void> {
-  io.note('save this signing secret now; receivers need it to verify requests, and it is not shown again')
+  io.note(
+    'save this signing secret now; webhook receivers need it to verify requests, and it is not shown again',
+  )
   await io.out(`${secret}\n`)
 }
 
@@ -125,52 +127,62 @@ function parseRate(text: string): NonNullable<AddOptions['rate']> {
 export function webhookAddCommand(command: Command, wiring: Wiring): void {
   command
     .description('create or replace a webhook')
-    .option('--topic <name>', 'topic to deliver records from; repeatable', collectNames)
+    .option('--topic <name>', 'topic whose records the webhook delivers; repeatable', collectNames)
     .option(
       '--event-type <type>',
-      'deliver only this event type, such as order.paid or order.*; repeatable',
+      'deliver only records of this event type to the webhook, such as order.paid or order.*; repeatable',
       collectNames,
     )
     .option(
       '--match <header=value>',
-      'deliver only records with this header value; repeat a header to accept any of several values',
+      'deliver only records with this header value to the webhook; repeat a header to accept any of several values',
       collectPairs,
     )
     .addOption(
-      new Option('--mode <mode>', 'request format and signature scheme (default: standard)').choices(MODES),
+      new Option('--mode <mode>', 'webhook request format and signature scheme (default: standard)').choices(
+        MODES,
+      ),
     )
-    .option('--envelope', 'wrap each record value in a JSON envelope')
-    .option('--header <name=value>', 'extra HTTP header to send with every request; repeatable', collectPair)
-    .option('--secret <secret>', 'signing secret (default: keep the current secret, or generate one)')
+    .option('--envelope', 'wrap each record value in a JSON envelope in the webhook request')
+    .option(
+      '--header <name=value>',
+      'extra HTTP header to send with every webhook request; repeatable',
+      collectPair,
+    )
+    .option('--secret <secret>', 'webhook signing secret (default: keep the current secret, or generate one)')
     .addOption(
       new Option(
         '--ordering <order>',
-        'delivery order: none, per key or per partition (default: none)',
+        'webhook delivery order: none, per key or per partition (default: none)',
       ).choices(ORDERINGS),
     )
-    .option('--concurrency <count>', 'maximum number of concurrent requests (default: 10)', parseCount)
-    .option('--rate <count/duration>', 'maximum request rate, such as 100/1s', parseRate)
-    .option('--timeout <duration>', 'timeout for each request (default: 15s)', parseLength)
+    .option(
+      '--concurrency <count>',
+      'maximum number of concurrent webhook requests (default: 10)',
+      parseCount,
+    )
+    .option('--rate <count/duration>', 'maximum webhook request rate, such as 100/1s', parseRate)
+    .option('--timeout <duration>', 'timeout for each webhook request (default: 15s)', parseLength)
     .addOption(
       new Option(
         '--retry <profile>',
-        'retry schedule: short lasts about 30 seconds, long about 28 hours (default: short)',
+        'retry schedule for failed webhook deliveries: short lasts about 30 seconds, long about 28 hours (default: short)',
       ).choices(RETRY_PROFILES),
     )
     .option(
       '--dead-letter <topic>',
-      'topic for records whose last attempt failed (default: the source topic name plus .dlq)',
+      'topic for records whose last delivery attempt failed (default: the source topic name plus .dlq)',
     )
-    .option('--from-beginning', 'also deliver the records that are already in the topics')
-    .option('--file <path>', 'read the definition from a JSON file; flags override it')
+    .option('--from-beginning', "also deliver the records that are already in the webhook's topics")
+    .option('--file <path>', 'read the webhook definition from a JSON file; flags override it')
     .action((id: string, url: string | undefined, options: AddOptions) =>
       wiring.local(command, (io, json) => webhookAdd(io, json, id, url, options)),
     )
   wiring.details(
     command,
-    'The command replaces the whole definition, so settings that you omit return to their defaults. A generated signing secret is printed only once.',
-    'Some settings have no flag. Put them in a JSON file in the format that "millrace webhook describe --json" prints.',
-    'The URL must use HTTPS on port 443 and resolve to a public address, unless the broker config egress.allowed.networks allows its address (SSRF protection).',
+    'The command replaces the whole webhook definition, so settings that you omit return to their defaults. A generated signing secret is printed only once.',
+    'Some webhook settings have no flag. Pass them with --file, in the format that "millrace webhook describe --json" prints.',
+    'The webhook URL must use HTTPS on port 443 and resolve to a public address, unless the broker config egress.allowed.networks allows its address (SSRF protection).',
   )
   wiring.example(
     command,

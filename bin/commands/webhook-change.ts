@@ -93,10 +93,10 @@ export function webhookChangeCommands(begin: (words: string) => Command, wiring:
   }
   const rotate = begin('rotate <name>')
     .description("rotate a webhook's signing secret")
-    .option('--secret <secret>', 'new signing secret (default: generate one)')
+    .option('--secret <secret>', 'new webhook signing secret (default: generate one)')
     .option(
       '--grace <duration>',
-      'how long to keep signing with the previous secret as well (default: 1d)',
+      'how long to keep signing webhook requests with the previous secret as well (default: 1d)',
       parseLength,
     )
     .action((id: string, options: RotateOptions) =>

@@ -132,7 +132,7 @@ async function webhookAttempts(
     asked,
   )
   if (json) for (const attempt of attempts) await io.out(`${JSON.stringify(attempt)}\n`)
-  else if (attempts.length === 0) io.note('no delivery attempts found')
+  else if (attempts.length === 0) io.note('no delivery attempts found for the webhook')
   else {
     const heading = [
       { title: 'TIME' },
@@ -151,7 +151,7 @@ async function webhookAttempts(
 
 function rowOf(attempt: ShownAttempt): readonly (string | number)[] {
   const { at, topic, partition, offset, count, state, reason } = attempt
-  if (attempt.type === 'breaker') return [at, '-', '-', '-', `breaker ${state}`, '-', '-']
+  if (attempt.type === 'breaker') return [at, '-', '-', '-', `circuit breaker ${state}`, '-', '-']
   if (attempt.type === 'disabled') return [at, '-', '-', '-', 'disabled', reason ?? '-', '-']
   if (attempt.type === 'missed')
     return [at, '-', `${topic}/${partition}`, '-', 'missed', `${count} deleted before delivery`, '-']
@@ -176,7 +176,7 @@ export function webhookListCommands(begin: (words: string) => Command, wiring: W
     .action((options: ListOptions) => wiring.local(list, (io, json) => webhookList(io, json, options)))
   wiring.details(
     list,
-    "DELIVERED and FAILED restart from zero when the webhook's leader changes or restarts.",
+    'The DELIVERED and FAILED counts restart from zero when the broker that delivers the webhook changes or restarts.',
   )
   wiring.example(list, 'millrace webhook list')
   const describe = begin('describe <name...>')
@@ -188,21 +188,24 @@ export function webhookListCommands(begin: (words: string) => Command, wiring: W
   const attempts = begin('attempts <name>')
     .description("list a webhook's delivery attempts, newest first")
     .addOption(
-      new Option('--state <state>', 'list only attempts or events in this state').choices([
+      new Option('--state <state>', 'list only webhook delivery attempts or events in this state').choices([
         ...ATTEMPT_STATES,
         ...OTHER_EVENTS,
       ]),
     )
-    .option('--message <id>', 'list only attempts for this message ID')
-    .option('--since <time>', 'list only attempts since this timestamp, or since a duration ago such as 1h')
-    .option('--count <count>', 'maximum number of attempts to list', parseCount, 20)
+    .option('--message <id>', 'list only delivery attempts for this webhook message ID')
+    .option(
+      '--since <time>',
+      'list only webhook delivery attempts since this timestamp, or since a duration ago such as 1h',
+    )
+    .option('--count <count>', 'maximum number of webhook delivery attempts to list', parseCount, 20)
     .action((id: string, options: AttemptsOptions) =>
       wiring.local(attempts, (io, json) => webhookAttempts(io, json, id, options)),
     )
   wiring.details(
     attempts,
-    'An attempt is delivered, failed (will be retried), throttled (postponed), gone (410 response) or dead (dead-lettered). The other events are missed (records were deleted before delivery), breaker (the circuit breaker opened or closed) and disabled.',
-    'With --json, each attempt includes the start of the response body.',
+    "A webhook delivery attempt is delivered, failed (will be retried), throttled (postponed), gone (410 response) or dead (dead-lettered). The other events are missed (records were deleted before delivery), breaker (the webhook's circuit breaker opened or closed) and disabled.",
+    "With --json, each delivery attempt includes the start of the receiver's response body.",
   )
   wiring.example(attempts, 'millrace webhook attempts shop --state failed --since 1h')
 }

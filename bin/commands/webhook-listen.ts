@@ -50,7 +50,7 @@ async function webhookListen(io: Io, json: boolean, options: ListenOptions): Pro
       throw new CliError(`cannot start the webhook receiver: ${why}; choose another port with --port`)
     })
     io.note(`listening on http://${HOST}:${(server.address() as AddressInfo).port}`)
-    if (secrets.length === 0) io.note('signatures are not verified; pass --secret to verify them')
+    if (secrets.length === 0) io.note('webhook signatures are not verified; pass --secret to verify them')
     await stopped
     io.note(summaryOf(counts))
     return EXIT_OK
@@ -110,24 +110,24 @@ function parseUrl(text: string): string {
 export function webhookListenCommand(group: Command, wiring: Wiring): void {
   const command = group
     .command('listen')
-    .description('run a local test receiver that verifies and prints each delivery')
+    .description('run a local test receiver that verifies and prints each webhook delivery')
     .option('--port <port>', 'port to listen on at 127.0.0.1; 0 picks a free port', parseWhole, PORT_DEFAULT)
     .option(
       '--secret <secret>',
-      'verify signatures with this secret or public key, and respond 401 if invalid; repeatable',
+      'verify webhook signatures with this secret or public key, and respond 401 if invalid; repeatable',
       collectNames,
     )
-    .option('--status <code>', 'HTTP status code to respond with', parseStatus, 200)
+    .option('--status <code>', 'HTTP status code to return for each webhook delivery', parseStatus, 200)
     .option(
       '--fail-rate <fraction>',
-      'fraction of deliveries to fail with status 500, such as 0.1',
+      'fraction of webhook deliveries to fail with status 500, such as 0.1',
       parseShare,
       0,
     )
-    .option('--delay <duration>', 'time to wait before each response', parseLength, 0)
+    .option('--delay <duration>', 'time to wait before responding to each webhook delivery', parseLength, 0)
     .option(
       '--forward <url>',
-      'forward accepted deliveries to this URL and respond with its status code',
+      'forward accepted webhook deliveries to this URL and respond with its status code',
       parseUrl,
     )
     .action((options: ListenOptions) => wiring.local(command, (io, json) => webhookListen(io, json, options)))

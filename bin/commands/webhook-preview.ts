@@ -52,7 +52,7 @@ async function webhookPreview(
   }
   const request = requestOf(settings, secrets, message, timestampMs)
   if (secret === undefined && secrets[0] !== undefined)
-    io.note(`signed with a generated secret: ${secrets[0]}`)
+    io.note(`the sample webhook request is signed with a generated secret: ${secrets[0]}`)
   const body = request.body.toString()
   if (json) await io.out(`${JSON.stringify({ headers: request.headers, body })}\n`)
   else {
@@ -69,10 +69,12 @@ export function webhookPreviewCommand(group: Command, wiring: Wiring): void {
     .argument('[value]', 'record value; omit it to preview a tombstone')
     .description('print the HTTP request that a webhook would send for a record')
     .addOption(
-      new Option('--mode <mode>', 'request format and signature scheme').choices(MODES).default('standard'),
+      new Option('--mode <mode>', 'webhook request format and signature scheme')
+        .choices(MODES)
+        .default('standard'),
     )
-    .option('--envelope', 'wrap the record value in a JSON envelope')
-    .option('--secret <secret>', 'signing secret; repeatable (default: generate one)', collectNames)
+    .option('--envelope', 'wrap the record value in a JSON envelope in the webhook request')
+    .option('--secret <secret>', 'webhook signing secret; repeatable (default: generate one)', collectNames)
     .option('--topic <name>', 'topic of the record', 'orders')
     .option('-k, --key <text>', 'record key')
     .option('-H, --header <name=value>', 'record header; repeatable', collectPairs)

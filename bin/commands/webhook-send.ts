@@ -18,15 +18,15 @@ import type { Wiring } from '../wiring.ts'
 
 const FAULT_TEXTS: Readonly<Record<SendFault, string>> = {
   blocked: 'SSRF protection blocked the webhook URL; see egress.allowed.networks',
-  dns_error: "the receiver's host name could not be resolved",
-  connection_refused: 'the receiver refused the connection',
-  connection_reset: 'the receiver closed the connection without responding',
-  network_unreachable: 'there is no network route to the receiver',
-  timeout: 'the receiver did not respond in time',
+  dns_error: "the webhook receiver's host name could not be resolved",
+  connection_refused: 'the webhook receiver refused the connection',
+  connection_reset: 'the webhook receiver closed the connection without responding',
+  network_unreachable: 'there is no network route to the webhook receiver',
+  timeout: 'the webhook receiver did not respond in time',
   tls_error:
-    "the receiver's certificate is not trusted, or it requires a client certificate; check the webhook's tls settings",
-  overloaded: 'the broker has too many open connections and did not send the request; try again',
-  network_error: 'the connection to the receiver failed',
+    "the webhook receiver's certificate is not trusted, or it requires a client certificate; check the webhook's tls settings",
+  overloaded: 'the broker has too many open connections and did not send the webhook request; try again',
+  network_error: 'the connection to the webhook receiver failed',
 }
 
 interface TestOptions extends HttpOption {
@@ -55,7 +55,9 @@ async function webhookTest(
   if (json) await io.out(`${JSON.stringify(tried)}\n`)
   else {
     const outcome =
-      error === undefined ? `the receiver responded with HTTP ${status}` : `${FAULT_TEXTS[error]} (${error})`
+      error === undefined
+        ? `the webhook receiver responded with HTTP ${status}`
+        : `${FAULT_TEXTS[error]} (${error})`
     io.note(`${state} in ${formatDuration(tried.duration_ms)}: ${outcome}`)
     if (answer !== '') await io.out(`${printable(answer)}\n`)
   }
@@ -78,7 +80,7 @@ async function webhookReplay(io: Io, json: boolean, id: string, options: ReplayO
   const { since, until, topic, partition, fromOffset, untilOffset, failed, message } = options
   if (since === undefined && fromOffset === undefined && !failed && message === undefined)
     throw new CliError(
-      'specify which records to replay: pass --since, --from-offset, --failed or --message',
+      'specify which records to replay to the webhook: pass --since, --from-offset, --failed or --message',
       EXIT_USAGE,
     )
   if ((fromOffset ?? untilOffset) !== undefined && (topic === undefined || partition === undefined))
@@ -98,12 +100,12 @@ async function webhookReplay(io: Io, json: boolean, id: string, options: ReplayO
     await new BrokerHttp(io, options).askJson('POST', webhookPath(id, '/replay'), asked),
   ) as { readonly offsets: number }
   if (json) await io.out(`${JSON.stringify(answer)}\n`)
-  else if (answer.offsets === 0) io.note('no records to replay')
+  else if (answer.offsets === 0) io.note('no records to replay to the webhook')
   else if (failed || message !== undefined)
     io.note(`replaying ${answer.offsets} record${answer.offsets === 1 ? '' : 's'} to webhook ${id}`)
   else
     io.note(
-      `replaying up to ${answer.offsets} record${answer.offsets === 1 ? '' : 's'} to webhook ${id}; its filters still apply`,
+      `replaying up to ${answer.offsets} record${answer.offsets === 1 ? '' : 's'} to webhook ${id}; its filters still apply, so fewer may be delivered`,
     )
   return EXIT_OK
 }
@@ -111,7 +113,7 @@ async function webhookReplay(io: Io, json: boolean, id: string, options: ReplayO
 /** The commands that have something sent. `group` is that of all about webhooks. */
 export function webhookSendCommands(group: Command, wiring: Wiring): void {
   const test = withHttpOption(group.command('test <name>'))
-    .description('send a test event and show the response; exit with 1 if delivery fails')
+    .description('send a test event to a webhook and show the response; exit with 1 if delivery fails')
     .option('--event-type <type>', 'event type of the test event (default: test)')
     .option('--body <text>', 'record value to send (default: a sample event)')
     .action((id: string, options: TestOptions) =>
@@ -119,13 +121,16 @@ export function webhookSendCommands(group: Command, wiring: Wiring): void {
     )
   wiring.example(test, 'millrace webhook test shop')
   const replay = withLockOptions(withHttpOption(group.command('replay <name>')))
-    .description('deliver records again with their original message IDs')
-    .option('--since <time>', 'replay from this timestamp, or from a duration ago such as 2h')
+    .description('deliver records to a webhook again, with their original message IDs')
+    .option(
+      '--since <time>',
+      'replay records to the webhook from this timestamp, or from a duration ago such as 2h',
+    )
     .option('--until <time>', 'stop the replay before this time')
-    .option('--failed', 'replay only records that were dead-lettered or whose latest attempt failed')
+    .option('--failed', 'replay only records that were dead-lettered or whose latest delivery attempt failed')
     .option(
       '--message <id>',
-      'replay this message ID, as listed by webhook attempts; repeatable',
+      "replay this message ID, as listed by 'webhook attempts'; repeatable",
       collectNames,
     )
     .option('--topic <name>', 'replay only records from this topic')

@@ -29,7 +29,7 @@ async function webhookVerify(io: Io, json: boolean, options: VerifyOptions): Pro
   const { signedBy, problem } = verificationOf({ headers, body }, secret, io.environment.wallMs(), tolerance)
   if (problem !== null) throw new CliError(problem)
   if (json) await io.out(`${JSON.stringify({ signedBy })}\n`)
-  else io.note(`the signature in the ${signedBy} header is valid`)
+  else io.note(`the webhook signature in the ${signedBy} header is valid`)
   return EXIT_OK
 }
 
@@ -84,7 +84,7 @@ function collectHeader(text: string, before: Readonly<Record<string, string>> = 
 export function webhookVerifyCommand(group: Command, wiring: Wiring): void {
   const command = group
     .command('verify')
-    .description('verify the signature of a received request and explain any mismatch')
+    .description('verify the signature of a received webhook request and explain any mismatch')
     .requiredOption(
       '--secret <secret>',
       'signing secret or public key (whpk_...) of the webhook; repeatable',
@@ -95,7 +95,7 @@ export function webhookVerifyCommand(group: Command, wiring: Wiring): void {
     .option('--body <file>', 'file with the exact bytes of the request body (default: stdin)')
     .option(
       '--tolerance <duration>',
-      'maximum difference between the signed timestamp and the current time (default: 5m)',
+      "maximum difference between the webhook request's signed timestamp and the current time (default: 5m)",
       parseLength,
     )
     .action((options: VerifyOptions) => wiring.local(command, (io, json) => webhookVerify(io, json, options)))

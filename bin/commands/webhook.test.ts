@@ -39,7 +39,9 @@ describe('millrace webhook preview', () => {
   it('shows the request, and the secret that it has made for it', async () => {
     const { exitCode, out, notes } = await say(['webhook', 'preview', VALUE, '-k', '17'])
     expect(exitCode).toBe(0)
-    expect(notes).toEqual([expect.stringMatching(/^signed with a generated secret: whsec_\S{44}$/)])
+    expect(notes).toEqual([
+      expect.stringMatching(/^the sample webhook request is signed with a generated secret: whsec_\S{44}$/),
+    ])
     expect(out).toMatch(/^user-agent: Millrace\n(?:[\w-]+: .+\n)+\n\{"type": "order.paid", "id": 17\}\n$/)
     expect(out).toContain('\nwebhook-key: 17\n')
   })
@@ -74,7 +76,7 @@ describe('millrace webhook verify', () => {
     for (const secret of [SECRET, SECRET.slice('whsec_'.length), PAIR.publicKey, PAIR.secretKey])
       expect(await verified(delivery, secret)).toMatchObject({
         exitCode: 0,
-        notes: ['the signature in the webhook-signature header is valid'],
+        notes: ['the webhook signature in the webhook-signature header is valid'],
       })
     expect((await verified(delivery, OTHER)).exitCode).toBe(1)
   })
@@ -85,7 +87,7 @@ describe('millrace webhook verify', () => {
   ])('knows the signatures of %s', async (mode, header) => {
     const delivery = await previewed(VALUE, '--mode', mode, '--secret', 'hush')
     expect((await verified(delivery, 'hush')).notes).toEqual([
-      `the signature in the ${header} header is valid`,
+      `the webhook signature in the ${header} header is valid`,
     ])
     expect((await verified(delivery, 'hash')).exitCode).toBe(1)
   })
@@ -110,7 +112,7 @@ describe('millrace webhook verify', () => {
     const compact = await previewed(JSON.stringify(JSON.parse(VALUE)), '--secret', SECRET)
     expect(await why({ ...compact, body })).toContain('the same JSON without whitespace')
     expect(await why(delivery, 'hush')).toContain('invalid webhook secret: use whsec_')
-    expect(await why({ headers: {}, body })).toContain('the request is not signed')
+    expect(await why({ headers: {}, body })).toContain('the webhook request is not signed')
     const { 'webhook-id': _, ...nameless } = headers
     expect(await why({ headers: nameless, body })).toContain('the webhook-id header is missing')
     expect(await why({ headers: { ...headers, 'webhook-timestamp': 'now' }, body })).toContain(
@@ -165,7 +167,7 @@ describe('millrace webhook listen', () => {
       `${at}  200  evt_1  order.paid, 32 bytes, verified (webhook-signature)`,
       `${at}  200  evt_1  order.paid, 32 bytes, duplicate (received 2 times), verified (webhook-signature)`,
       expect.stringContaining(
-        `${at}  401  evt_1  \\x1b[31m, 21 bytes, duplicate (received 3 times), REJECTED: the signature does not match`,
+        `${at}  401  evt_1  \\x1b[31m, 21 bytes, duplicate (received 3 times), REJECTED: the webhook signature does not match`,
       ),
       '',
     ])
@@ -184,7 +186,7 @@ describe('millrace webhook listen', () => {
     await exitCode
     expect(io.outText).toContain('  503  -  1 byte\n')
     expect(io.notes.slice(1)).toEqual([
-      'signatures are not verified; pass --secret to verify them',
+      'webhook signatures are not verified; pass --secret to verify them',
       '1 delivery, 1 given an error response',
     ])
     const failing = await listening('--fail-rate', '1')

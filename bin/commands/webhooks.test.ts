@@ -73,13 +73,13 @@ it('examples are sent, and records again; attempts tell of these', async () => {
   rig.receiver.answer = () => ({ status: 201, body: 'thanks' })
   expect(await say('test sent')).toMatchObject({
     exitCode: 0,
-    notes: [expect.stringMatching(/^delivered in \S+: the receiver responded with HTTP 201$/)],
+    notes: [expect.stringMatching(/^delivered in \S+: the webhook receiver responded with HTTP 201$/)],
     lines: ['thanks'],
   })
   rig.receiver.answer = () => ({ status: 500 })
   expect(await say('test sent --body x')).toMatchObject({
     exitCode: 1,
-    notes: [expect.stringMatching(/^failed in \S+: the receiver responded with HTTP 500$/)],
+    notes: [expect.stringMatching(/^failed in \S+: the webhook receiver responded with HTTP 500$/)],
   })
   rig.receiver.answer = () => ({})
   const offset = await rig.produce('orders', 'a', 'b')
@@ -89,17 +89,17 @@ it('examples are sent, and records again; attempts tell of these', async () => {
   expect(lines.slice(1).join('\n')).toContain(`orders/0@${offset}`)
   expect((await say('attempts sent --count 1')).lines).toHaveLength(2)
   expect((await say('replay sent --since 1h')).notes).toEqual([
-    `replaying up to ${offset + 2} records to webhook sent; its filters still apply`,
+    `replaying up to ${offset + 2} records to webhook sent; its filters still apply, so fewer may be delivered`,
   ])
   expect((await say(`replay sent --message ${last!.message}`)).notes).toEqual([
     'replaying 1 record to webhook sent',
   ])
-  expect((await say('replay sent --failed')).notes).toEqual(['no records to replay'])
+  expect((await say('replay sent --failed')).notes).toEqual(['no records to replay to the webhook'])
 })
 
 it('whoever names a topic that is not there is told so, and gets its records when it is', async () => {
   const { notes } = await say(`add early ${rig.receiver.url}/early --topic orders --topic oders`)
-  expect(notes[1]).toBe('topic oders does not exist yet; delivery starts when it is created')
+  expect(notes[1]).toBe('topic oders does not exist yet; webhook delivery starts when it is created')
   const { lines } = await say('describe early')
   expect(lines).toContain('  topics orders, oders')
   expect(lines).toContain('  missing_topics oders')
@@ -112,7 +112,9 @@ it('a test says why it has failed, in words', async () => {
   expect(await say('test nobody')).toMatchObject({
     exitCode: 1,
     notes: [
-      expect.stringMatching(/^failed in \S+: the receiver refused the connection \(connection_refused\)$/),
+      expect.stringMatching(
+        /^failed in \S+: the webhook receiver refused the connection \(connection_refused\)$/,
+      ),
     ],
   })
 })

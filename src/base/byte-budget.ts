@@ -52,7 +52,7 @@ export class ByteBudget {
   /** Gives back what was taken. */
   release(bytes: number): void {
     this.#usedBytes -= bytes
-    assert(this.#usedBytes >= 0, 'byte budget released more bytes than were reserved')
+    assert(this.#usedBytes >= 0, 'more bytes were released from a memory budget than were reserved')
     this.#grant()
   }
 

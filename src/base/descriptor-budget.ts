@@ -32,7 +32,7 @@ export class DescriptorBudget {
   constructor(capacity: number, shares: DescriptorShares) {
     assert(
       shares.log + shares.connection + shares.other <= capacity,
-      'file descriptor shares must not exceed the total capacity',
+      'the file descriptors reserved for logs, connections and other uses must not exceed the open file limit',
     )
     this.capacity = capacity
     this.shares = shares

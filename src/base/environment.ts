@@ -1,22 +1,22 @@
 import { randomBytes } from 'node:crypto'
 
-/** A timer that has been set; cancelling one that has fired does nothing. */
+/** A pending timer. Cancelling it after it has fired has no effect. */
 export interface Timer {
   cancel(): void
 }
 
-/** Time, timers and chance, as ports: nothing else in the broker asks the machine for them. */
+/** The source of time, timers and randomness. Tests replace it to run deterministically. */
 export interface Environment {
   /** Wall clock, ms since 1970. May jump. For timestamps only. */
   wallMs(): number
   /** Monotonic clock, ms (fractions allowed) from an arbitrary start. For every interval. */
   monotonicMs(): number
   /**
-   * Calls back once, not before `delayMs` from now. Does not keep the process alive, but for 0: who only gives the event
-   * loop back goes on with what is under way.
+   * Calls `callback` once, after at least `delayMs`. The timer keeps the process alive only if `delayMs` is 0,
+   * because the caller is then yielding in the middle of its work.
    */
   setTimer(delayMs: number, callback: () => void): Timer
-  /** Calls back once what has come in by now has been dealt with, before the event loop waits for more. */
+  /** Calls `callback` after pending I/O events are handled, before the event loop waits for more. */
   afterTurn(callback: () => void): void
   /** `count` unpredictable bytes. */
   randomBytes(count: number): Buffer

@@ -33,7 +33,7 @@ export class Marks {
   #marks: Mark[]
 
   constructor(marks: readonly Mark[]) {
-    assert(marks.length > 0, 'a log must have at least one epoch marker')
+    assert(marks.length > 0, 'a log must have at least one Raft term marker')
     this.#marks = []
     for (const mark of marks) this.append(mark)
   }
@@ -61,10 +61,13 @@ export class Marks {
   append(mark: Mark): void {
     const last = this.#marks.at(-1)
     if (last !== undefined) {
-      assert(compareMarks(mark, last.term, last.minor) > 0, 'epoch markers must be added in increasing order')
+      assert(
+        compareMarks(mark, last.term, last.minor) > 0,
+        'Raft term markers must be added to a log in increasing order',
+      )
       assert(
         mark.startOffset >= last.startOffset,
-        'a new epoch marker must not start before the previous one',
+        'a new Raft term marker must not start before the previous one',
       )
     }
     this.#marks.push(mark)
@@ -75,9 +78,12 @@ export class Marks {
     const last = this.#marks.pop()
     assert(
       last !== undefined && last.startOffset === mark.startOffset,
-      'an epoch marker that has record batches must not be replaced',
+      'a Raft term marker that is followed by record batches must not be replaced',
     )
-    assert(compareMarks(mark, last.term, last.minor) > 0, 'epoch markers must be added in increasing order')
+    assert(
+      compareMarks(mark, last.term, last.minor) > 0,
+      'Raft term markers must be added to a log in increasing order',
+    )
     this.append(mark)
   }
 
@@ -150,7 +156,7 @@ export class Marks {
     assert(index >= 0, 'a log must be truncated at a position that it contains')
     assert(
       this.#marks[index]!.startOffset <= position.offset,
-      'a log position must not precede the start of its epoch',
+      'a log position must not precede the start of its Raft term',
     )
     this.#marks.length = index + 1
   }

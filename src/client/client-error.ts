@@ -1,12 +1,12 @@
 import { errorName, isRetriable } from '../protocol/error-codes.ts'
 import { type Address, formatAddress } from './address.ts'
 
-/** The errors that a call to a broker can end with. `retriable`: the same call may succeed later. */
+/** The base class of client errors. `retriable` is true if the same call may succeed later. */
 export abstract class ClientError extends Error {
   abstract readonly retriable: boolean
 }
 
-/** The thing that a request named. */
+/** The resource that a failed request referred to. */
 export interface Subject {
   readonly kind: 'topic' | 'group' | 'transaction' | 'broker' | 'user'
   readonly name: string
@@ -28,11 +28,11 @@ export class KafkaError extends ClientError {
   constructor(
     code: number,
     attempted: string,
-    details: { brokerMessage?: string | null; subject?: Subject; todo?: string } = {},
+    details: { brokerMessage?: string | null; subject?: Subject; hint?: string } = {},
   ) {
-    const { brokerMessage = null, subject = null, todo } = details
+    const { brokerMessage = null, subject = null, hint } = details
     const name = errorName(code)
-    super(explain(name, code, attempted, brokerMessage, todo))
+    super(explain(name, code, attempted, brokerMessage, hint))
     this.code = code
     this.name = name
     this.retriable = isRetriable(code)
@@ -42,11 +42,11 @@ export class KafkaError extends ClientError {
   }
 
   /** Returns a copy of this error whose message suggests a different fix. */
-  withHint(todo: string): KafkaError {
+  withHint(hint: string): KafkaError {
     return new KafkaError(this.code, this.#attempted, {
       brokerMessage: this.#brokerMessage,
       ...(this.subject === null ? {} : { subject: this.subject }),
-      todo,
+      hint,
     })
   }
 }
@@ -133,7 +133,7 @@ interface Advice {
   /** The reason, for where the broker does not say it. */
   readonly why: string
   /** The advice, where that is more than the reason says. */
-  readonly todo?: string
+  readonly hint?: string
   /** Whether the attempt names the thing already: the broker's sentence would only name it again. */
   readonly isEnough?: true
 }
@@ -141,21 +141,21 @@ interface Advice {
 const ADVICE: Readonly<Record<string, Advice>> = {
   UNKNOWN_TOPIC_OR_PARTITION: {
     why: 'the topic or partition does not exist',
-    todo: 'check the name, or create the topic',
+    hint: 'check the name, or create the topic',
     isEnough: true,
   },
   UNKNOWN_TOPIC_ID: {
     why: 'the topic was deleted, and possibly recreated',
-    todo: 'refresh the metadata and try again',
+    hint: 'refresh the metadata and try again',
   },
   LEADER_NOT_AVAILABLE: {
     why: 'the partition has no leader right now',
-    todo: 'try again, or check that its brokers are running',
+    hint: 'try again, or check that its brokers are running',
   },
-  NOT_LEADER_OR_FOLLOWER: { why: 'the partition has a new leader', todo: 'try again' },
+  NOT_LEADER_OR_FOLLOWER: { why: 'the partition has a new leader', hint: 'try again' },
   TOPIC_ALREADY_EXISTS: {
     why: 'the topic already exists',
-    todo: 'choose another name, or delete the topic first',
+    hint: 'choose another name, or delete the topic first',
     isEnough: true,
   },
   INVALID_TOPIC_EXCEPTION: {
@@ -164,115 +164,118 @@ const ADVICE: Readonly<Record<string, Advice>> = {
   INVALID_PARTITIONS: { why: 'the partition count must be at least 1 and cannot be reduced' },
   INVALID_REPLICATION_FACTOR: {
     why: 'the replication factor is invalid',
-    todo: 'use a replication factor between 1 and the number of brokers',
+    hint: 'use a replication factor between 1 and the number of brokers',
   },
   INVALID_CONFIG: { why: 'a config name or value is invalid' },
   OFFSET_OUT_OF_RANGE: {
     why: 'the offset is out of range',
-    todo: 'start from the earliest or latest offset',
+    hint: 'start from the earliest or latest offset',
   },
   MESSAGE_TOO_LARGE: {
     why: 'the record is too large for the topic',
-    todo: "send a smaller record, or raise the topic's max.message.bytes",
+    hint: "send a smaller record, or raise the topic's max.message.bytes",
   },
-  RECORD_LIST_TOO_LARGE: { why: 'the batch is too large', todo: 'send fewer records per batch' },
+  RECORD_LIST_TOO_LARGE: { why: 'the batch is too large', hint: 'send fewer records per batch' },
   INVALID_RECORD: {
     why: 'a record failed validation (for example, records in a compacted topic must have a key)',
   },
   INVALID_TIMESTAMP: {
     why: "the record timestamp is too far from the broker's clock",
-    todo: "check the timestamp and the client's clock",
+    hint: "check the timestamp and the client's clock",
   },
   NOT_ENOUGH_REPLICAS: {
     why: 'there are too few in-sync replicas',
-    todo: 'restart the offline brokers, or lower min.insync.replicas',
+    hint: 'restart the offline brokers, or lower min.insync.replicas',
   },
   NOT_ENOUGH_REPLICAS_AFTER_APPEND: {
     why: 'the record was written, but to too few in-sync replicas',
-    todo: 'restart the offline brokers before relying on the record',
+    hint: 'restart the offline brokers before relying on the record',
   },
-  COORDINATOR_NOT_AVAILABLE: { why: 'the coordinator is starting or moving', todo: 'try again' },
-  COORDINATOR_LOAD_IN_PROGRESS: { why: 'the coordinator is loading', todo: 'try again' },
-  NOT_COORDINATOR: { why: 'the coordinator has moved', todo: 'try again' },
-  GROUP_ID_NOT_FOUND: { why: 'the group does not exist', todo: 'check the name', isEnough: true },
+  COORDINATOR_NOT_AVAILABLE: {
+    why: 'the coordinator is starting or moving to another broker',
+    hint: 'try again',
+  },
+  COORDINATOR_LOAD_IN_PROGRESS: { why: 'the coordinator is loading its state', hint: 'try again' },
+  NOT_COORDINATOR: { why: 'the coordinator has moved to another broker', hint: 'try again' },
+  GROUP_ID_NOT_FOUND: { why: 'the group does not exist', hint: 'check the name', isEnough: true },
   TRANSACTIONAL_ID_NOT_FOUND: {
     why: 'the transactional id does not exist',
-    todo: 'check the name',
+    hint: 'check the name',
     isEnough: true,
   },
-  RESOURCE_NOT_FOUND: { why: 'the user does not exist', todo: 'check the name', isEnough: true },
-  CONCURRENT_TRANSACTIONS: { why: 'the previous transaction is still completing', todo: 'try again' },
+  RESOURCE_NOT_FOUND: { why: 'the user does not exist', hint: 'check the name', isEnough: true },
+  CONCURRENT_TRANSACTIONS: { why: 'the previous transaction is still completing', hint: 'try again' },
   TRANSACTION_COORDINATOR_FENCED: {
     why: 'another coordinator has taken over the transaction',
-    todo: "check the transaction's current state",
+    hint: "check the transaction's current state",
   },
-  INVALID_PRODUCER_EPOCH: { why: 'the producer epoch is stale', todo: "check the producer's current state" },
-  NON_EMPTY_GROUP: { why: 'the group has active members', todo: 'stop its consumers first' },
+  INVALID_PRODUCER_EPOCH: { why: 'the producer epoch is stale', hint: "check the producer's current state" },
+  NON_EMPTY_GROUP: { why: 'the group has active members', hint: 'stop its consumers first' },
   GROUP_SUBSCRIBED_TO_TOPIC: {
     why: 'the group is still subscribed to the topic',
-    todo: 'stop its consumers first',
+    hint: 'stop its consumers first',
   },
-  UNKNOWN_MEMBER_ID: { why: 'this consumer is no longer a member of the group', todo: 'rejoin the group' },
+  UNKNOWN_MEMBER_ID: { why: 'this consumer is no longer a member of the group', hint: 'rejoin the group' },
   INCONSISTENT_GROUP_PROTOCOL: {
     why: 'the members of the group have no assignor in common',
-    todo: 'use another group name',
+    hint: 'use another group name',
   },
   TOPIC_AUTHORIZATION_FAILED: {
     why: 'the user is not authorized for this operation on the topic',
-    todo: "grant access with 'millrace acl add'",
+    hint: "grant access with 'millrace acl add'",
   },
   GROUP_AUTHORIZATION_FAILED: {
     why: 'the user is not authorized for this operation on the group',
-    todo: "grant access with 'millrace acl add'",
+    hint: "grant access with 'millrace acl add'",
   },
   CLUSTER_AUTHORIZATION_FAILED: {
     why: 'the user is not authorized for this operation on the cluster',
-    todo: "grant access with 'millrace acl add'",
+    hint: "grant access with 'millrace acl add'",
   },
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED: {
     why: 'the user is not authorized for this operation on the transactional id',
-    todo: "grant access with 'millrace acl add'",
+    hint: "grant access with 'millrace acl add'",
   },
   DELEGATION_TOKEN_AUTHORIZATION_FAILED: {
     why: 'the user is not authorized to create delegation tokens for other users',
-    todo: "grant create-tokens on the token's owner with 'millrace acl add'",
+    hint: "grant create-tokens on the token's owner with 'millrace acl add'",
   },
   DELEGATION_TOKEN_AUTH_DISABLED: {
     why: 'delegation tokens are not enabled on the broker',
-    todo: 'set the same delegation.token.secret.key on all brokers',
+    hint: 'set the same delegation.token.secret.key on all brokers',
   },
   DELEGATION_TOKEN_REQUEST_NOT_ALLOWED: {
     why: 'delegation token requests are not allowed on anonymous or token-authenticated connections',
-    todo: 'authenticate with a password or a certificate',
+    hint: 'authenticate with a password or a certificate',
   },
   DELEGATION_TOKEN_OWNER_MISMATCH: {
     why: 'the delegation token belongs to another user',
-    todo: 'authenticate as its owner or one of its renewers',
+    hint: 'authenticate as its owner or one of its renewers',
   },
-  DELEGATION_TOKEN_EXPIRED: { why: 'the delegation token has expired', todo: 'create a new token' },
+  DELEGATION_TOKEN_EXPIRED: { why: 'the delegation token has expired', hint: 'create a new token' },
   TOPIC_DELETION_DISABLED: {
     why: 'topic deletion is disabled',
-    todo: 'set delete.topic.enable=true on the broker',
+    hint: 'set delete.topic.enable=true on the broker',
   },
-  SASL_AUTHENTICATION_FAILED: { why: 'authentication failed', todo: 'check the user name and password' },
+  SASL_AUTHENTICATION_FAILED: { why: 'authentication failed', hint: 'check the user name and password' },
   ILLEGAL_SASL_STATE: {
     why: 'this listener does not use SASL authentication',
-    todo: 'connect without credentials, or use a SASL listener',
+    hint: 'connect without credentials, or use a SASL listener',
   },
   UNSUPPORTED_SASL_MECHANISM: {
     why: 'the SASL mechanism is not enabled on the broker',
-    todo: 'use an enabled mechanism',
+    hint: 'use an enabled mechanism',
   },
   POLICY_VIOLATION: { why: 'the request violates a broker policy' },
   KAFKA_STORAGE_ERROR: {
     why: 'the broker cannot write to its disk',
-    todo: "check the broker's free disk space and its log",
+    hint: "check the broker's free disk space and its log",
   },
   REQUEST_TIMED_OUT: {
     why: 'the request timed out on the broker and may still complete',
-    todo: 'check the result before retrying',
+    hint: 'check the result before retrying',
   },
-  THROTTLING_QUOTA_EXCEEDED: { why: 'a quota was exceeded', todo: 'wait and try again' },
+  THROTTLING_QUOTA_EXCEEDED: { why: 'a quota was exceeded', hint: 'wait and try again' },
 }
 
 /** The message of an error, with each thing once: the broker's words, where it has some, stand in place of ours. */
@@ -287,6 +290,6 @@ function explain(
   const said = (advice?.isEnough === true ? '' : (brokerMessage ?? '')).trim().replace(/\.$/, '')
   const why = said !== '' ? said : advice?.why
   if (why === undefined) return `cannot ${attempted}: ${name} [${code}]`
-  const todo = wanted ?? advice?.todo
-  return `cannot ${attempted}: ${why}${todo === undefined ? '' : `; ${todo}`} (${name})`
+  const hint = wanted ?? advice?.hint
+  return `cannot ${attempted}: ${why}${hint === undefined ? '' : `; ${hint}`} (${name})`
 }

@@ -122,7 +122,7 @@ describe('a login', () => {
     })
     const oauthBearerProvider = async () => ({ value: 'a.b.c' })
     await expect(connectTo(broker, { mechanism: 'oauthbearer', oauthBearerProvider })).rejects.toThrow(
-      'cannot authenticate with the token: the broker rejected the token ({"status":"invalid_token"}); get a new token',
+      'cannot authenticate with the OAuth token: the broker rejected the token ({"status":"invalid_token"}); get a new token',
     )
     const sent = broker.requestsOf('SaslAuthenticate').map(({ authBytes }) => authBytes.toString())
     expect(sent).toEqual(['n,,\x01auth=Bearer a.b.c\x01\x01', '\x01'])

@@ -75,13 +75,18 @@ export class Login implements ConnectionLogin {
 
   #refusal(errorCode: number, brokerMessage: string | null): KafkaError {
     const sasl = this.#sasl
-    if (sasl.mechanism !== 'oauthbearer')
-      return new KafkaError(errorCode, `authenticate as ${sasl.username}`, { brokerMessage })
+    if (sasl.mechanism !== 'oauthbearer') {
+      // Kafka's text for a failed SCRAM login is long and does not name the cause.
+      const details = brokerMessage?.includes('due to invalid credentials')
+        ? { brokerMessage: 'wrong user name or password', hint: "check the client's credentials" }
+        : { brokerMessage }
+      return new KafkaError(errorCode, `authenticate as ${sasl.username}`, details)
+    }
     if (errorCode !== ERROR_CODES.SASL_AUTHENTICATION_FAILED)
-      return new KafkaError(errorCode, 'authenticate with the token', { brokerMessage })
-    return new KafkaError(errorCode, 'authenticate with the token', {
+      return new KafkaError(errorCode, 'authenticate with the OAuth token', { brokerMessage })
+    return new KafkaError(errorCode, 'authenticate with the OAuth token', {
       brokerMessage: `the broker rejected the token${brokerMessage ? ` (${brokerMessage})` : ''}`,
-      todo: 'get a new token, and check that it was issued for this broker',
+      hint: 'get a new token, and check that it was issued for this broker',
     })
   }
 }
@@ -140,7 +145,7 @@ function tokenExchange({ oauthBearerProvider }: TokenLogin): LoginExchange {
     next(challenge) {
       if (challenge.length === 0) return null
       if (isRefused)
-        throw new ScramError('the broker did not end the SASL exchange after rejecting the token')
+        throw new ScramError('the broker did not end the SASL exchange after rejecting the OAuth token')
       isRefused = true
       return Buffer.from('\x01')
     },

@@ -70,7 +70,8 @@ export class MetadataCache {
 /** The error of a topic in a metadata answer, or its metadata. */
 export function topicMetadataOf(topic: MetadataResponseTopic): TopicMetadata {
   const name = topic.name ?? ''
-  throwOnError(topic.errorCode, `find topic ${name}`, null, { kind: 'topic', name })
+  const verb = topic.errorCode === ERROR_CODES.TOPIC_AUTHORIZATION_FAILED ? 'access' : 'find'
+  throwOnError(topic.errorCode, `${verb} topic ${name}`, null, { kind: 'topic', name })
   const partitions = [...topic.partitions]
     .sort((a, b) => a.partitionIndex - b.partitionIndex)
     .map((partition) => ({

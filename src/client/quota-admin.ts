@@ -34,7 +34,8 @@ export async function alterQuotas(
   const body = { entries: [{ entity, ops }], validateOnly: options.validateOnly === true }
   await cluster.retrying({}, async () => {
     const [result] = (await cluster.controller('AlterClientQuotas', body)).entries
-    if (result === undefined) throw new BadAnswerError("the broker's response is missing the quotas")
+    if (result === undefined)
+      throw new BadAnswerError("the broker's response is missing the result of the quota change")
     throwOnError(result.errorCode, 'change quotas', result.errorMessage)
   })
 }

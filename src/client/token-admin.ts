@@ -63,7 +63,7 @@ export async function listTokens(cluster: Cluster): Promise<DelegationToken[]> {
 export async function renewToken(cluster: Cluster, id: string, periodMs: number | null): Promise<number> {
   const hmac = await hmacOf(cluster, id)
   const answer = await cluster.any('RenewDelegationToken', { hmac, renewPeriodMs: periodMs ?? USUAL })
-  throwOnError(answer.errorCode, `renew token ${id}`)
+  throwOnError(answer.errorCode, `renew delegation token ${id}`)
   return answer.expiryTimestampMs
 }
 
@@ -71,12 +71,12 @@ export async function renewToken(cluster: Cluster, id: string, periodMs: number 
 export async function expireToken(cluster: Cluster, id: string): Promise<void> {
   const hmac = await hmacOf(cluster, id)
   const answer = await cluster.any('ExpireDelegationToken', { hmac, expiryTimePeriodMs: USUAL })
-  throwOnError(answer.errorCode, `expire token ${id}`)
+  throwOnError(answer.errorCode, `expire delegation token ${id}`)
 }
 
 /** Brokers know a token by its secret, people by its id. */
 async function hmacOf(cluster: Cluster, id: string): Promise<Buffer> {
   const token = (await listTokens(cluster)).find((candidate) => candidate.id === id)
   if (token !== undefined) return token.hmac
-  throw new KafkaError(ERROR_CODES.DELEGATION_TOKEN_NOT_FOUND, `find token ${id}`)
+  throw new KafkaError(ERROR_CODES.DELEGATION_TOKEN_NOT_FOUND, `find delegation token ${id}`)
 }

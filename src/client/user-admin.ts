@@ -36,7 +36,7 @@ export async function describeUsers(
 /** The mechanisms that a user can log in by. Throws KafkaError where there is no such user. */
 export async function mechanismsOf(cluster: Cluster, user: string): Promise<readonly ScramMechanism[]> {
   const [described] = await describeUsers(cluster, [user])
-  if (described === undefined) throw new BadAnswerError("the broker's response is missing the user")
+  if (described === undefined) throw new BadAnswerError("the broker's response is missing the requested user")
   return [...described.iterations.keys()]
 }
 
@@ -84,7 +84,7 @@ async function alter(
   }
   await cluster.retrying({}, async () => {
     const [result] = (await cluster.controller('AlterUserScramCredentials', body)).results
-    if (result === undefined) throw new BadAnswerError("the broker's response is missing the user")
+    if (result === undefined) throw new BadAnswerError("the broker's response is missing the requested user")
     throwOnError(result.errorCode, attempted, result.errorMessage, { kind: 'user', name })
   })
 }

@@ -136,7 +136,7 @@ export class DeliveryWork {
     } catch (refusal) {
       if (!isHopeless(causeOf(refusal))) throw refusal
       logger.error(
-        'failed to write a record to the delay topic for a retry; sending it to the dead-letter topic',
+        'failed to write a record to the delay topic (where it waits for its retry); sending it to the dead-letter topic',
         faultFields(refusal),
       )
       await refuge.bury(failed, error)
@@ -163,7 +163,7 @@ export class DeliveryWork {
         return true
       } catch (error) {
         logger.error(
-          'failed to write a failed record to the delay topic or dead-letter topic; retrying the write',
+          'consumer failed to write a record that its handler could not process to the retry delay topic or dead-letter topic; retrying the write',
           faultFields(error),
         )
         if (ending.aborted) return false
@@ -251,7 +251,7 @@ function tellable(error: unknown): unknown {
   const text =
     typeof message === 'string'
       ? message
-      : (jsonText(message) ?? 'the handler threw an error with no message')
+      : (jsonText(message) ?? 'the record handler threw an error with no message')
   return Object.assign(new Error(text), { ...error, message: text })
 }
 

@@ -32,7 +32,7 @@ export function retryDelays(retries: readonly Duration[] | ExponentialBackoff): 
   const delayMsMax = retries.max === undefined ? Number.POSITIVE_INFINITY : durationMs(retries.max)
   if (!Number.isSafeInteger(attempts) || attempts < 1 || !(factor >= 1) || !(jitter >= 0 && jitter <= 1))
     throw new RefusedError(
-      'invalid retries option: attempts must be an integer of at least 1, factor at least 1, and jitter between 0 and 1',
+      'invalid consumer retries option: attempts must be an integer of at least 1, factor at least 1, and jitter between 0 and 1',
     )
   return (failures, chance) =>
     failures < attempts
@@ -48,7 +48,7 @@ function durationMs(duration: Duration): number {
   const ms = deliverAfterMs(String(duration))
   if (ms === null)
     throw new RefusedError(
-      `invalid retry delay '${duration}': use a number of milliseconds or a duration such as 30s, 5m or 1h`,
+      `invalid consumer retry delay '${duration}': use a number of milliseconds or a duration such as 30s, 5m or 1h`,
     )
   return ms
 }

@@ -345,8 +345,11 @@ it('a receiver and the sender prove to each other who they are', async () => {
   expect(await rig.outcome(url)).toBe('tls_error')
   expect(await rig.outcome(`https://other.example:${port}/`, { identity })).toBe('tls_error')
   expect(await rig.outcome(`https://127.0.0.1:${port}/`, { identity })).toBe('tls_error')
-  // The server of Node closes without a word.
-  expect(await rig.outcome(url, { identity: { authority: AUTHORITY } })).toBe('connection_reset')
+  // Without a client certificate, older Node.js servers close the connection and newer ones send a TLS alert.
+  expect(await rig.outcome(url, { identity: { authority: AUTHORITY } })).toBeOneOf([
+    'connection_reset',
+    'tls_error',
+  ])
   expect(await rig.outcome(url, { identity: { ...identity, key: RECEIVER_KEY } })).toBe('tls_error')
   expect(await rig.outcome(url, { identity: { certificate: 'none' } })).toBe('tls_error')
 })

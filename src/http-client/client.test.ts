@@ -24,7 +24,7 @@ it('a client makes, changes and checks a limit, and knows the types of all that'
     body: [{ name: 'login', key: 'ann' }, { name: 'x' }],
   })
   expect(data).toMatchObject({
-    results: [{ allowed: true, remaining: 1 }, { error: 'limit x does not exist' }],
+    results: [{ allowed: true, remaining: 1 }, { error: 'rate limit x does not exist' }],
   })
   const all = await client.GET('/v1/limits')
   expect(all.data.limits[0]!.counts.allowed).toBe(1)
@@ -36,10 +36,10 @@ it('what a broker refuses is an error with all that the problem says', async () 
     .catch((one) => one)
   expect(error).toBeInstanceOf(HttpProblemError)
   expect(error).toMatchObject({
-    message: 'Rate limit not found: limit none does not exist',
+    message: 'Rate limit not found: rate limit none does not exist',
     type: 'urn:millrace:problem:not-found',
     status: 404,
-    detail: 'limit none does not exist',
+    detail: 'rate limit none does not exist',
   })
   await client.PUT('/v1/limits/{name}', {
     params: { path: { name: 'one' } },

@@ -6,7 +6,7 @@ import { HttpProblemError } from './http-problem-error.ts'
 
 export type * from './generated/paths.ts'
 export type { HttpClient } from './http-client.ts'
-export { type ClientTime, type LockInHand, type LockOptions, withLock } from './with-lock.ts'
+export { type ClientTime, type LockHandle, type LockOptions, withLock } from './with-lock.ts'
 export { HttpProblemError }
 
 /** Credentials: a username and password, or a bearer token (a JWT or an API key). A token function is called before each request. */

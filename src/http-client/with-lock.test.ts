@@ -3,7 +3,7 @@ import { MemoryBroker } from '../../test/support/memory-broker.ts'
 import { advanceUntilSettled, settled, until } from '../../test/support/turns.ts'
 import { ManualEnvironment } from '../base/environment.ts'
 import { locks } from '../extensions/locks/system.ts'
-import { createClient, type HttpClient, type LockInHand, withLock } from './client.ts'
+import { createClient, type HttpClient, type LockHandle, withLock } from './client.ts'
 
 let broker: MemoryBroker
 let client: HttpClient
@@ -18,7 +18,7 @@ async function show(name: string) {
 }
 
 /** Resolves when the lock is lost. */
-function loss({ lost }: LockInHand): Promise<void> {
+function loss({ lost }: LockHandle): Promise<void> {
   return new Promise((resolve) => lost.addEventListener('abort', () => resolve()))
 }
 

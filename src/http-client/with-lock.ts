@@ -2,26 +2,26 @@ import type { HeldLock, Paths } from './generated/paths.ts'
 import type { HttpClient } from './http-client.ts'
 import { HttpProblemError } from './http-problem-error.ts'
 
-/** The clock and timers of a program. */
+/** The clock and timers that `withLock` uses. Replace them in tests. */
 export interface ClientTime {
-  /** From an arbitrary start, by a clock that nobody sets. */
+  /** Returns the time of a monotonic clock, in milliseconds. */
   monotonicMs(): number
   setTimer(delayMs: number, callback: () => void): { cancel(): void }
 }
 
-/** The fields of a request for a lock, as docs/guides/locks.md has them. Without `wait_ms` it waits for as long as it takes. */
+/** Options for `withLock`. Without `wait_ms`, it waits for the lock indefinitely. See docs/guides/locks.md. */
 export type LockOptions = Paths['/v1/locks/{name}']['put']['requestBody']['content']['application/json'] & {
-  /** Ends the waiting. */
+  /** Cancels the wait for the lock. */
   readonly signal?: AbortSignal
-  /** The clock of the machine if not said. */
+  /** The clock and timers. Default: the system clock. */
   readonly time?: ClientTime
 }
 
-/** A lock in the hand of whoever works under it. */
-export interface LockInHand {
-  /** Larger than that of whoever had the lock before: for those who can refuse what comes late. */
+/** The held lock that `withLock` passes to its callback. */
+export interface LockHandle {
+  /** The fencing token, which is larger than that of every earlier holder. Send it with each write. */
   readonly token: number
-  /** Fires when the lock is lost, or may be soon: the work is to end at once. */
+  /** Aborted when the lock is lost or could not be renewed in time. Stop the work immediately. */
   readonly lost: AbortSignal
 }
 
@@ -43,14 +43,14 @@ const MACHINE_TIME: ClientTime = {
 }
 
 /**
- * Does `work` under a lock: waits for it, renews it as long as the work takes, and releases it. Rejects as the work does, and with an
- * HttpProblemError where the lock is not to be had.
+ * Waits for a distributed lock, renews it while `work` runs, and then releases it. Rejects with the error that
+ * `work` throws, or with an `HttpProblemError` if the lock cannot be acquired.
  */
 export async function withLock<Result>(
   client: HttpClient,
   name: string,
   options: LockOptions,
-  work: (lock: LockInHand) => Promise<Result>,
+  work: (lock: LockHandle) => Promise<Result>,
 ): Promise<Result> {
   const { token, sinceMs } = await acquireLock(client, name, options)
   const keeper = new LockKeeper(client, name, token, options)

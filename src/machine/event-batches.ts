@@ -86,7 +86,7 @@ export class EventBatches<Event> {
     this.#openBytes = 0
     if (this.#isAtomic && BATCH_OVERHEAD_BYTES + byteLength > this.#batchBytesMax)
       throw new RangeError(
-        `a state machine update of ${byteLength} bytes exceeds the batch limit of ${this.#batchBytesMax} bytes`,
+        `a coordinator or built-in service produced a state update of ${byteLength} bytes, which exceeds the batch limit of ${this.#batchBytesMax} bytes`,
       )
     this.#addedBytes += byteLength
     if (this.#byteLength + byteLength > this.#batchBytesMax) this.#seal()

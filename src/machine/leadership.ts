@@ -123,7 +123,7 @@ export class Leadership<
       hasServed = true
       const ms = Math.round(this.#options.environment.monotonicMs() - startedMs)
       const { endOffset } = this.#options.log
-      logger.debug('state machine loaded', { machine: name, ...logFields, endOffset, ms })
+      logger.debug('state machine loaded', { stateMachine: name, ...logFields, endOffset, ms })
       this.#faultOffset = null
       // It may have been closed while it was loaded, or dropped by its first decision.
       if (!isEnded) {

@@ -164,7 +164,8 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
         ? null
         : new CheckpointCycle(
             () => machine.checkpoint!(),
-            (error) => options.logger.error('state machine checkpoint failed', faultFields(error)),
+            (error) =>
+              options.logger.error('failed to checkpoint coordinator or service state', faultFields(error)),
             machine.checkpointSizes,
           )
     this.#onDropped = options.onDropped ?? (() => {})
@@ -351,7 +352,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
       work()
     } catch (error) {
       if (error instanceof AssertionError) throw error
-      this.#logger.error('state machine unloaded after an internal error', faultFields(error))
+      this.#logger.error('internal error in a coordinator or service; reloading state', faultFields(error))
       this.#drop('unavailable')
     }
   }
@@ -435,7 +436,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     if (endOffset === null) return false
     if (endOffset !== expected) {
       // Who waits for an offset would wait for another.
-      this.#logger.error('state machine unloaded: another writer appended to its log', {
+      this.#logger.error('unexpected write to the log of a coordinator or built-in service; reloading it', {
         expected,
         endOffset,
       })
@@ -456,7 +457,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
       if (error instanceof AssertionError) throw error
       // That a leader hands over between a decision and its end is no fault: whoever waits is told to ask again.
       const level = error instanceof LogLeftError ? 'debug' : 'error'
-      this.#logger[level]('state machine unloaded: failed to append to its log', { error: String(error) })
+      this.#logger[level]('coordinator or service unloaded: its log append failed', { error: String(error) })
       this.#drop('unavailable')
       return null
     }

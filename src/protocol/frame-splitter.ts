@@ -82,7 +82,7 @@ export class FrameSplitter {
   }
 
   push(chunk: Buffer): void {
-    assert(!this.#isLent, 'a borrowed read buffer must be copied before the next chunk arrives')
+    assert(!this.#isLent, 'a borrowed socket read buffer must be copied before the next chunk arrives')
     if (chunk.length > 0) this.#chunks.push(chunk)
   }
 
@@ -121,7 +121,7 @@ export class FrameSplitter {
     const end = this.#assembledBytes + count
     assert(
       this.#chunks.length === 0 && end <= Math.min(room, this.#size),
-      'a direct read must stay within its target buffer',
+      'a direct socket read must stay within its target buffer',
     )
     this.#assembledBytes = end
     return end === this.#size
@@ -146,7 +146,7 @@ export class FrameSplitter {
    * nothing has happened: it does not fit, or fills less than half.
    */
   adopt(buffer: Buffer, count: number): boolean {
-    assert(this.atBoundary, 'a buffer can only be adopted at a frame boundary')
+    assert(this.atBoundary, 'a socket read buffer can only be adopted at a Kafka frame boundary')
     const size = count < SIZE_BYTES ? 0 : readInt32(buffer, 0)
     if (size <= DIRECT_BYTES_MIN || size > this.#frameBytesMax) return false
     if (size + SIZE_BYTES > buffer.length || 2 * size < buffer.length) return false
@@ -163,7 +163,7 @@ export class FrameSplitter {
 
   /** Grants that the frame of the last `need-lease` may be held; until then `next` repeats that step. */
   grant(): void {
-    assert(this.#state === 'lease', 'memory was granted for a frame that did not request it')
+    assert(this.#state === 'lease', 'memory was granted for a Kafka frame that did not request it')
     this.#state = 'body'
   }
 

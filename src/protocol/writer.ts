@@ -270,7 +270,7 @@ export class Writer {
 
   /** Reserves the 4 bytes in which finishFrame puts the size. They must be the first. */
   beginFrame(): void {
-    assert(this.byteLength === 0, 'a frame must begin with its size')
+    assert(this.byteLength === 0, 'a Kafka frame must begin with its size')
     this.int32(0)
   }
 

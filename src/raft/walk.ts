@@ -113,7 +113,7 @@ export function endOf(position: LogPosition, entries: readonly Entry[]): LogPosi
 export function agreementHint(log: ReplicatedLog, previous: LogPosition): LogPosition | null {
   assert(
     !contains(log, previous),
-    'the search for a divergence point must start at a position that the log does not contain',
+    'the search for the point where two Raft logs diverge must start at a position that the local log does not contain',
   )
   const { marks } = log
   const index = marks.floor(previous.term, previous.minor)

@@ -144,6 +144,15 @@ it('a schedule ends at once for what no waiting heals', async () => {
   await other.stop()
 }, 30_000)
 
+it('backup list fails for a missing directory, but not for an empty one', async () => {
+  const empty = testDirectory()
+  expect(await say(`list ${empty}/typo`)).toMatchObject({
+    exitCode: 3,
+    notes: [`error: cannot list backups: directory ${empty}/typo does not exist`],
+  })
+  expect(await say(`list ${empty}`)).toMatchObject({ exitCode: 0, notes: ['no backups'] })
+})
+
 it('a user who may do what docs/operations/backup.md says takes backups, and another one does not', async () => {
   const security = testDirectory()
   const broker = await startSecureBroker(security, { 'http.listener': 'localhost:0' })

@@ -72,9 +72,9 @@ it('limits of one connection are asked together, and one that is not there, or a
   expect(told).toEqual([
     expect.objectContaining({ remaining: 4 }),
     expect.objectContaining({ remaining: 0 }),
-    'limit none does not exist',
+    'rate limit none does not exist',
     'the rate limit key must be a string of at most 256 characters',
-    expect.stringContaining('cost must be an integer'),
+    expect.stringContaining('the cost of a rate limit check must be an integer'),
     expect.stringContaining('for must be a duration such as 10s or 1h'),
     expect.stringContaining('lease must be the lease string returned by an earlier check'),
     expect.objectContaining({ remaining: 3 }),

@@ -13,7 +13,7 @@ let broker: MemoryBroker
 beforeEach(async () => {
   // Start the broker with the setting that the page gives to `npm start`.
   const text = readFileSync(join(packageRoot, 'docs', PAGE), 'utf8')
-  const [, name, value] = /^npm ci && npm start -- --set (\S+)=(\S+)$/m.exec(text) ?? []
+  const [, name, value] = /^npm ci && npm start -- --data \S+ --set (\S+)=(\S+)$/m.exec(text) ?? []
   expect(name).toBeDefined()
   broker = await MemoryBroker.start({ 'http.listener': '127.0.0.1:0', [name!]: value! }, { systems: SYSTEMS })
 })

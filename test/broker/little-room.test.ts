@@ -68,7 +68,7 @@ describe('a disk with little room', () => {
     leave(only!, SCARCE)
     await cluster.pass(5000)
     expect(await (await fetch(`${only!.broker.httpUrl}/health/ready`)).json()).toMatchObject({
-      diskFull: true,
+      disk_full: true,
     })
   })
 

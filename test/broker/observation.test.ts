@@ -221,7 +221,7 @@ describe('health', () => {
     brokers.push(broker)
     expect(await ask(url, '/health/ready')).toEqual({
       status: 200,
-      body: { status: 'ready', diskFull: false },
+      body: { status: 'ready', disk_full: false },
     })
   })
 
@@ -231,7 +231,7 @@ describe('health', () => {
     await broker.createTopic(client, 't')
     broker.fileSystem.capacityBytes = broker.fileSystem.usedBytes() + 10
     const refused = produce(client, 't', batchOf(['x'.repeat(5000)]))
-    const isFull = async () => (await ask(broker, '/health/ready')).body['diskFull'] === true
+    const isFull = async () => (await ask(broker, '/health/ready')).body['disk_full'] === true
     while (!(await isFull()));
     expect((await Scrape.of(urlOf(broker))).value('millrace_disk_full')).toBe(1)
     expect((await ask(broker, '/health/ready')).status).toBe(200)

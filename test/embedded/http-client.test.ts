@@ -19,7 +19,7 @@ test.each([
   ['guides/locks.md', locks],
 ])('the program of docs/%s prints what the page says', async (page, system) => {
   const text = readFileSync(join(packageRoot, 'docs', page), 'utf8')
-  const [, code, told] = /^```js file=\S+\n(.*?)^```\n\nIt prints (.*?)\.\s/ms.exec(text)!
+  const [, code, told] = /^```js file=\S+\n(.*?)^```\n\nThe example prints (.*?)\.\s/ms.exec(text)!
   const lines = [...told!.matchAll(/`(.*?)`/g)].map(([, line]) => `${line}\n`)
   const broker = await MemoryBroker.hosting(system.another())
   // Inside the package, so that its name means itself.

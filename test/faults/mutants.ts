@@ -24,7 +24,7 @@ export const MUTANTS: readonly Mutant[] = [
       ),
       edit(
         'src/storage/log/log-replica.js',
-        "assert(this.#damage === null, 'cannot add an epoch marker to a corrupt log');",
+        "assert(this.#damage === null, 'cannot add a Raft term marker to a corrupt log');",
         '',
       ),
       edit(

@@ -27,12 +27,17 @@ export async function fetchGenerator(version: string): Promise<string> {
   return join(directory, `openapi-generator-cli-${version}.jar`)
 }
 
+/** The Java generator cannot copy some request examples into its own docs. The generated code is not affected. */
+const UNUSED_EXAMPLE = /Ignoring complex example on request body/
+
 /** Runs openapi-generator with these arguments, as somebody does who wants a client. Resolves to what it complains about. */
 export async function generateClient(jar: string, args: readonly string[]): Promise<readonly string[]> {
   const sources = '--global-property=apiTests=false,modelTests=false,apiDocs=false,modelDocs=false'
   const command = [...SHORT, '-jar', jar, ...args, sources]
   const { stdout, stderr } = await run('java', command, { timeoutMs: JAVA_MS })
-  return `${stdout}${stderr}`.split('\n').filter((line) => /WARN|ERROR/.test(line) && !USUAL.test(line))
+  return `${stdout}${stderr}`
+    .split('\n')
+    .filter((line) => /WARN|ERROR/.test(line) && !USUAL.test(line) && !UNUSED_EXAMPLE.test(line))
 }
 
 /** Compiles the client in a directory, and a program that uses it. Resolves to the class path of both. */

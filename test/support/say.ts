@@ -1,5 +1,5 @@
 import { run } from '../../bin/program.ts'
-import { type Environment, systemEnvironment } from '../../src/base/environment.ts'
+import { systemEnvironment } from '../../src/base/environment.ts'
 import { FakeIo } from './fake-io.ts'
 
 /** The input and the terminal of a command. */
@@ -7,12 +7,11 @@ interface SayOptions {
   readonly input?: Iterable<string | Buffer>
   readonly columns?: number | null
   readonly isTyped?: boolean
-  readonly environment?: Environment
 }
 
 /** Runs a command line against the broker at a port of this machine. Between its words are spaces; others may be in a word with '' around it. */
 export async function sayTo(port: number, line: string, options: SayOptions = {}) {
-  const io = new FakeIo(options.environment ?? systemEnvironment)
+  const io = new FakeIo(systemEnvironment)
   io.inputChunks = options.input ?? []
   io.columns = options.columns ?? null
   io.inputIsTyped = options.isTyped ?? false

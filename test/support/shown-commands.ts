@@ -127,7 +127,7 @@ async function millrace(
 /** An answer without what depends on the time, and on the number of brokers. */
 function lasting(answer: string): string {
   return answer
-    .replace(/(^triggered run \w+@|next run: |\d {2})20\d\d-\S+/g, '$1TIME')
+    .replace(/(^triggered schedule run \w+@|next run: |\d {2})20\d\d-\S+/g, '$1TIME')
     .replace(/(["@])20\d\d-\d\d-\d\dT[\d:.]+Z(-[\w-]{22})?/g, '$1TIME')
     .replace(/("\w+_ms":|@)[1-9]\d*/g, '$1N')
     .replace(/ \d{4}-\d\d-\d\dT[\d:]+\.\d{3}Z(?= {2})/g, ' TIME')

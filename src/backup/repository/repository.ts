@@ -46,7 +46,7 @@ async function unlessDamaged<Result>(
     if (onDamaged === undefined)
       throw new StoreError(
         'damaged',
-        `${error.message}. Delete this file to continue; no other backup depends on it`,
+        `${error.message}. Delete this backup manifest to continue; no other backup depends on it`,
       )
     onDamaged(error.message)
     return null

@@ -143,16 +143,18 @@ export function limitProblem(definition: Partial<LimitDefinition>): string | nul
   const { limit, window, zone } = definition
   const algorithm = algorithmOf(definition)
   const name = definition.algorithm ?? algorithm
-  if (limit === undefined) return 'limit is required: the number of units to allow, such as 100'
+  if (limit === undefined)
+    return 'limit is required: the number of units that the rate limit allows, such as 100'
   const length = algorithm === 'concurrency' ? 'lease' : 'window'
-  if (definition[length] === undefined) return `${length} is required: a duration such as 1m`
+  if (definition[length] === undefined) return `${length} is required for a rate limit: a duration such as 1m`
   const isCalendar = window !== undefined && lengthMs(window) === null
   if (isCalendar && algorithm !== 'fixed_window')
     return `window must be a duration such as 1d for ${name}; only fixed_window supports calendar windows`
-  if (zone !== undefined && !isCalendar) return 'zone requires a calendar window: day, week, month or year'
+  if (zone !== undefined && !isCalendar)
+    return "zone requires a calendar window: day, week, month or year (zone is the rate limit's time zone)"
   for (const [field, algorithms] of Object.entries(ONLY_FOR))
     if (definition[field as keyof LimitDefinition] !== undefined && !algorithms.includes(algorithm))
-      return `${field} is not valid with the ${name} algorithm; it applies only to ${ALGORITHMS.filter((one) => algorithms.includes(algorithmOf({ algorithm: one }))).join(', ')}`
+      return `${field} is not valid with the ${name} algorithm; it applies only to ${ALGORITHMS.filter((one) => algorithms.includes(algorithmOf({ algorithm: one }))).join(', ')} rate limits`
   const limitMax = LIMIT_MAX[algorithm] ?? AMOUNT_MAX
   if (limit > limitMax) return `limit must be at most ${limitMax} for the ${name} algorithm; got ${limit}`
   return null

@@ -64,7 +64,9 @@ export class AccessTables implements AccessStore {
     })
     if ('refused' in outcome) return changes.map(() => 'Cluster metadata is temporarily read-only; try again')
     return outcome.alterations.map(({ errorCode, message }) =>
-      errorCode === ERROR_CODES.NONE ? null : (message ?? 'The controller rejected the change'),
+      errorCode === ERROR_CODES.NONE
+        ? null
+        : (message ?? 'The controller rejected the change to users or permissions'),
     )
   }
 

@@ -98,9 +98,12 @@ export async function openMember(
       )
     if (isWildcard(options.peerListener!.host) && options.get('peer.advertised.listener') === null) {
       const address = formatHostAndPort(member.address)
-      logger.info('advertising this address to other brokers; set peer.advertised.listener to override it', {
-        address,
-      })
+      logger.info(
+        "advertising this broker's address to other brokers; set peer.advertised.listener to override it",
+        {
+          address,
+        },
+      )
     }
     return member
   } catch (error) {

@@ -29,7 +29,9 @@ it('tokens without a signature are taken only where the options say so, and nobo
   expect(await checks.check(new UnsecuredJWT({ user: 'alice', exp }).encode())).toMatchObject({
     isValid: false,
   })
-  expect(() => checksOf('0.0.0.0', 'SASL_PLAINTEXT', wanted)).toThrow('unsigned tokens can be forged')
+  expect(() => checksOf('0.0.0.0', 'SASL_PLAINTEXT', wanted)).toThrow(
+    'unsigned OAUTHBEARER tokens can be forged',
+  )
   expect(() => checksOf('127.0.0.1', 'SASL_PLAINTEXT', { [JAAS]: `${MODULE};` })).toThrow('jwks.endpoint.url')
 })
 

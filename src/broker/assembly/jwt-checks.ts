@@ -52,11 +52,11 @@ function unsecuredChecksOf(
   const jaas = jaasOptions(options.ofListener(listener, 'OAUTHBEARER').get('sasl.jaas.config') ?? '')
   if (![...jaas.keys()].some((name) => name.startsWith(UNSECURED)))
     throw new OptionsError([
-      `${KEY_SET_URL} is required: listener ${listener} uses OAUTHBEARER and needs these keys to verify tokens`,
+      `${KEY_SET_URL} is required: listener ${listener} uses OAUTHBEARER and needs the identity provider's keys to verify tokens`,
     ])
   if (!isEncrypted(options, listener) && !isLocal(options, listener))
     throw new OptionsError([
-      `${KEY_SET_URL} is required: listener ${listener} accepts remote connections, and unsigned tokens can be forged`,
+      `${KEY_SET_URL} is required: listener ${listener} accepts remote connections, and unsigned OAUTHBEARER tokens can be forged`,
     ])
   logger.warn(
     'unsigned OAUTHBEARER tokens are accepted: any client of this listener can impersonate any user',

@@ -93,7 +93,10 @@ export class RecordsAgain {
     if ('refused' in outcome) return null
     const reason = outcome.topics[0]!.message
     if (reason === null) return 0
-    this.#logger.error('failed to create a topic that a built-in service needs', { topic: name, reason })
+    this.#logger.error(
+      'failed to create a topic that a built-in service, such as schedules or webhooks, writes to',
+      { topic: name, reason },
+    )
     return MAKE_AGAIN_MS
   }
 

@@ -33,7 +33,10 @@ export async function tellRecoveries(
   environment.setTimer(TOLD_MS, () => {
     markTold(fileSystem, directory).catch((error: unknown) => {
       if (!(error instanceof StorageError)) throw error
-      logger.warn('failed to mark the unsafe recovery as reported', { reason: error.message })
+      logger.warn(
+        'failed to mark the unsafe recovery as reported; the unsafe-recover warning will be logged again at the next start',
+        { reason: error.message },
+      )
     })
   })
 }

@@ -48,7 +48,7 @@ function valuesOf({ configs }: ConfiguredTopic): ReadonlyMap<string, string> {
 function refusalOf(config: string, errorCode: number) {
   return {
     errorCode,
-    errorMessage: `Setting ${config} requires write permission on the ${config === 'delayed.target' ? 'target topic' : 'counter namespace of the topic'}`,
+    errorMessage: `Setting ${config} requires write permission on the ${config === 'delayed.target' ? 'target topic' : 'counter namespace of the topic (the counter resource named after it)'}`,
   }
 }
 

@@ -347,7 +347,7 @@ export class ClusterMember {
       const isHere = peerAddress !== null && peerAddress.host === host && peerAddress.port === port
       if (id === options.nodeId || !isHere || this.peers.isConnected(id)) continue
       logger.warn(
-        'a previous broker at this address is still registered; reassign its replicas to this broker, then unregister it',
+        "a previous broker at this broker's address is still registered; reassign its replicas to this broker, then unregister it",
         {
           node: id,
           commands: `millrace partition move --from ${id} --to ${options.nodeId}; millrace broker unregister ${id}`,

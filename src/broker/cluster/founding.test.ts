@@ -101,7 +101,7 @@ it('a list without this broker, with it twice, or other than the others have, is
   expect(stranger.outcome).toMatch(/^this broker's own address is missing from the list/)
   expect(other.outcome).toMatch(/^all brokers must have the same --peers list/)
   expect(twice.outcome).toBe(
-    'meadow:9093 and b6:9093 are addresses of the same broker: list each broker once',
+    'meadow:9093 and b6:9093 are addresses of the same broker: list each broker once in --peers',
   )
 })
 

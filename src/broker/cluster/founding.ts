@@ -181,9 +181,11 @@ function nextStep(places: readonly Place[]): Step {
     )
   }
   if (selves.length > 1)
-    throw new FoundingError(`${selves.join(' and ')} are addresses of the same broker: list each broker once`)
+    throw new FoundingError(
+      `${selves.join(' and ')} are addresses of the same broker: list each broker once in --peers`,
+    )
   if (selves.length === 0 && missing.length === 0)
-    throw new FoundingError(`this broker's own address is missing from the list (${list}): add it`)
+    throw new FoundingError(`this broker's own address is missing from the list (${list}): add it to --peers`)
   const first = places[0]!.address
   if (selves[0] !== first)
     return { kind: 'wait', line: `waiting for the broker at ${first} to bootstrap the cluster`, missing }

@@ -69,7 +69,9 @@ export class LeavingVoters {
       if (isNeeded !== null) ledMs = nowMs
       if (isNeeded === false || nowMs - ledMs >= LEADERLESS_MS_MAX) return
       if (nowMs - beganMs >= RELEASE_MS_MAX) {
-        this.#logger.warn('timed out waiting for another broker to replace this one in the metadata quorum')
+        this.#logger.warn(
+          'timed out waiting for another broker to replace this one in the metadata quorum; shutting down anyway',
+        )
         return
       }
       await new Promise<void>((resolve) => this.#environment.setTimer(ASK_MS, resolve))

@@ -161,7 +161,8 @@ export class GroupCoordinator {
       if (turn.isOver) await turn.next()
     }
     await Promise.all(asked)
-    for (const result of results.values()) assert(result !== null, 'every requested group must have a result')
+    for (const result of results.values())
+      assert(result !== null, 'every consumer group in a request must have a result')
     return results as ReadonlyMap<string, Result | Refused>
   }
 }

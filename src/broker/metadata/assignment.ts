@@ -71,7 +71,7 @@ export function replicasFault(
   }
   if (replicationFactor !== null && replicas.length !== replicationFactor)
     return wrong(
-      `One partition is assigned ${replicas.length} replica(s), but the others have ${replicationFactor}`,
+      `One partition is assigned ${replicas.length} replica(s), but the others have ${replicationFactor}; all partitions of a topic need the same number`,
     )
   return null
 }

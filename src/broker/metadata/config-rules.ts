@@ -61,7 +61,7 @@ export function topicConfigsFault(
   }
   const policy = explainTopicOption('cleanup.policy', overrides, options, dynamic).value ?? ''
   if (delayedTargetOf(overrides) !== null && splitList(policy).includes('compact'))
-    return 'delayed.target cannot be combined with cleanup.policy=compact: compaction would delete records before they are delivered'
+    return 'delayed.target cannot be combined with cleanup.policy=compact: compaction would delete records before they are delivered to the target topic'
   const effective = (name: 'min.compaction.lag.ms' | 'max.compaction.lag.ms'): number =>
     Number(explainTopicOption(name, overrides, options, dynamic).value)
   const least = effective('min.compaction.lag.ms')

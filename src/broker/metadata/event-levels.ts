@@ -26,5 +26,5 @@ export function eventFault(levels: FinalisedLevels, events: readonly MetadataEve
   const level = levelOf(finalised === undefined ? levels : new Map(finalised.levels), RELEASE_FEATURE)
   const needed = Math.max(0, ...events.map(({ kind }) => EVENT_LEVELS[kind]))
   if (needed <= level) return null
-  return `This operation requires ${RELEASE_FEATURE} level ${needed}, but the cluster is at level ${level}: see 'millrace cluster features'`
+  return `This operation requires ${RELEASE_FEATURE} level ${needed}, but the cluster is at level ${level}: see 'millrace cluster features' to raise the feature level`
 }

@@ -79,7 +79,7 @@ export class LevelDuties {
     const isDue = isWell && isAutomatic() && environment.monotonicMs() - this.#sinceMs >= delayMs()
     if (told !== this.#told && !isDue)
       logger.info(
-        'all brokers support new feature levels; you can still roll back to the previous release until they are finalized',
+        'all brokers support new feature levels; you can still roll back to the previous release until they are finalized (permanently enabled)',
         {
           levels: told,
         },
@@ -89,7 +89,7 @@ export class LevelDuties {
     const outcome = await metadata.submit({ kind: 'finalise-features', levels, validateOnly: false })
     if (!('refused' in outcome) && outcome.errorCode === ERROR_CODES.NONE)
       logger.info(
-        'finalized new feature levels; rolling back to a release without them is no longer possible',
+        'finalized new feature levels, which enables them permanently; rolling back to a release without them is no longer possible',
         { levels: told },
       )
   }

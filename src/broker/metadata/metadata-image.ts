@@ -309,7 +309,7 @@ export class MetadataState implements MetadataImage {
     if (topic === undefined) return null
     assert(
       topic.partitions.length === from,
-      `new partitions of topic ${topic.name} must follow its last partition`,
+      `new partitions of topic ${topic.name} must be numbered consecutively`,
     )
     const grown = { ...topic, partitions: [...topic.partitions, ...this.#created(replicaIds, from)] }
     this.#put(grown)

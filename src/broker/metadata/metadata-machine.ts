@@ -236,7 +236,7 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
       if (named.has(key))
         return {
           errorCode: ERROR_CODES.INVALID_REQUEST,
-          message: 'The resource appears more than once in the request',
+          message: 'The resource appears more than once in the request to alter configs',
         }
       named.add(key)
       const planned = this.#planAlteration(alteration)

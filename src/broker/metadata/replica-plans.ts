@@ -57,7 +57,8 @@ export function planReports(
   if (partitions.length > REPORTS_MAX || !partitions.every(isWellFormed))
     return {
       errorCode: ERROR_CODES.INVALID_REQUEST,
-      message: 'The partition state report contains too many partitions or invalid ones',
+      message:
+        "A broker's partition state report to the controller contains too many partitions or invalid ones",
     }
   const changes = new ChangesByTopic<PartitionReport>()
   for (const { topicId, partition: index, ...report } of partitions) {

@@ -85,12 +85,12 @@ function plannedAssignment(
     if (creation.partitionCount !== BROKER_DEFAULT)
       return refused(
         ERROR_CODES.INVALID_REQUEST,
-        'With a manual assignment the number of partitions must be -1',
+        'With a manual replica assignment the number of partitions must be -1',
       )
     if (creation.replicationFactor !== BROKER_DEFAULT)
       return refused(
         ERROR_CODES.INVALID_REQUEST,
-        'With a manual assignment the replication factor must be -1',
+        'With a manual replica assignment the replication factor must be -1',
       )
     if (creation.assignment.length > spare) return tooManyPartitions(options)
     const ordered = orderedAssignment(creation.assignment, new Set(state.brokers.keys()))
@@ -136,7 +136,7 @@ function tooManyPartitions(options: BrokerOptions): Refused {
 function freshTopicId(state: MetadataState, now: Now): TopicCreated['id'] {
   for (let draw = 0; draw < ID_DRAWS_MAX; draw++) {
     const id = uuidFromString(now.uniqueId())
-    assert(id !== null, 'a unique id must be 16 bytes long')
+    assert(id !== null, 'a generated topic id must be 16 bytes long')
     if (!state.topicsById.has(id)) return id
   }
   throw new Error(`failed to generate an unused topic id after ${ID_DRAWS_MAX} attempts`)

@@ -28,7 +28,8 @@ export class WaitingRooms {
     const way = [name]
     for (let next: string | null = target; next !== null; next = this.#targetOf(next)) {
       way.push(next)
-      if (next === name) return `delayed.target would create a delivery loop: ${way.join(' -> ')}`
+      if (next === name)
+        return `delayed.target would create a delivery loop between topics: ${way.join(' -> ')}`
     }
     return null
   }

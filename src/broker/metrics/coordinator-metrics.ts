@@ -137,7 +137,7 @@ function hostFamilies(hosts: ReadonlyMap<string, CountedHost>): readonly MetricF
       name: 'millrace_coordinator_partitions',
       type: 'gauge',
       labels: ['coordinator', 'state'],
-      help: 'Number of internal topic partitions that each coordinator (group, transaction or service) hosts, by state. The healthy state is serving.',
+      help: 'Number of internal topic partitions that each coordinator hosts, by state. Coordinators manage groups, transactions or a built-in service such as locks. The healthy state is serving.',
       *read() {
         for (const [name, host] of hosts) yield* servings(name, host.refusals())
       },
@@ -146,7 +146,7 @@ function hostFamilies(hosts: ReadonlyMap<string, CountedHost>): readonly MetricF
       name: 'millrace_coordinator_overloads_total',
       type: 'counter',
       labels: ['coordinator', 'reason'],
-      help: 'Number of requests that a coordinator rejected because too many were pending, either in total (queue) or from one client (client).',
+      help: 'Number of requests that a coordinator (of groups, transactions or a built-in service such as locks) rejected because too many were pending, either in total (queue) or from one client (client).',
       *read() {
         for (const [coordinator, { overloads }] of hosts) {
           yield { labels: { coordinator, reason: 'queue' }, value: overloads.queue }

@@ -147,7 +147,7 @@ function listenerFamilies(listeners: readonly Listener[]): readonly MetricFamily
       name: 'millrace_connections_rejected_total',
       type: 'counter',
       labels: ['listener', 'reason'],
-      help: 'Number of Kafka client connections rejected, by the limit that was reached.',
+      help: 'Number of Kafka client connections rejected, by the connection limit that was reached.',
       read: () => listeners.flatMap(refusals),
     },
     {

@@ -28,7 +28,7 @@ export function diskMetrics({ kinds }: DiskMeter): MetricSource {
       name: 'millrace_disk_sync_duration_seconds',
       type: 'histogram',
       labels: ['file'],
-      help: 'Latency of each fdatasync or synchronous write, by file type: log, journal or other.',
+      help: 'Latency of each fdatasync or synchronous write, by file type: log (partition data), journal (Raft state) or other.',
       *read() {
         for (const [file, { syncs }] of kinds) yield* durationSamples({ file }, syncs)
       },
@@ -104,7 +104,7 @@ export function directoryMetrics(directory: DataDirectory, disk: DiskMeter, open
       single(
         'gauge',
         'millrace_disk_space_low',
-        'Disk space level: 0 is normal, 1 is below log.free.low.percent free, 2 is below log.free.critical.percent free.',
+        'Disk space level: 0 is normal, 1 means that free space is below log.free.low.percent, 2 that it is below log.free.critical.percent.',
         () => ROOMS.indexOf(directory.health.room),
       ),
       single(

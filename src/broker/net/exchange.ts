@@ -86,7 +86,7 @@ export class Exchange implements RequestContext, Outgoing {
 
   /** Answers the request; one of the three is called by the dispatcher, once. Takes over the regions of the frame. */
   answer(frame: WrittenFrame): void {
-    assert(this.outcome === 'pending', 'a request must not be completed twice')
+    assert(this.outcome === 'pending', 'a Kafka request must not be completed twice')
     this.outcome = 'answer'
     this.parts = flatten(frame.pieces)
     this.byteLength = frame.byteLength
@@ -95,13 +95,13 @@ export class Exchange implements RequestContext, Outgoing {
   }
 
   answerNothing(): void {
-    assert(this.outcome === 'pending', 'a request must not be completed twice')
+    assert(this.outcome === 'pending', 'a Kafka request must not be completed twice')
     this.outcome = 'nothing'
     this.#owner.settled(this)
   }
 
   closeConnection(): void {
-    assert(this.outcome === 'pending', 'a request must not be completed twice')
+    assert(this.outcome === 'pending', 'a Kafka request must not be completed twice')
     this.outcome = 'close'
     this.#owner.settled(this)
   }

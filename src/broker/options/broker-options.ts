@@ -205,7 +205,7 @@ export class BrokerOptions {
     for (const name of Object.keys(DUTY_OPTIONS))
       if (this.#texts.has(name))
         faults.push(
-          `${name}: this cluster-wide config cannot be set at startup; see \`millrace broker --help\``,
+          `${name}: this cluster-wide config cannot be set at startup; see \`millrace broker --help\` for the commands that set it`,
         )
     this.#checkPeers(faults)
     this.#checkRemote(faults)

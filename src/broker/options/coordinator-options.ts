@@ -88,7 +88,7 @@ export const coordinatorOptions = {
   'group.initial.rebalance.delay.ms': int(
     '3000',
     'Time that an empty group waits for more members before its first rebalance, in milliseconds.',
-    { differs: 'when unset, the delay adapts to how quickly members join' },
+    { differs: 'when unset, the initial rebalance delay adapts to how quickly members join' },
   ),
   'group.coordinator.memory.max.bytes': long(
     '536870912',
@@ -309,7 +309,10 @@ export const coordinatorOptions = {
   'offsets.topic.replication.factor': short(
     '3',
     'Replication factor of the offsets topic, capped at the number of brokers.',
-    { min: 1, differs: 'Kafka does not create the topic until that many brokers are available' },
+    {
+      min: 1,
+      differs: 'Kafka does not create the topic until there are enough brokers for the replication factor',
+    },
   ),
   'offsets.topic.segment.bytes': int('104857600', 'Segment size of the offsets topic, in bytes.', { min: 1 }),
   'add.partitions.to.txn.retry.backoff.max.ms': int(
@@ -365,7 +368,7 @@ export const coordinatorOptions = {
     'Replication factor of the transaction topic, at most as many as there are brokers.',
     {
       min: 1,
-      differs: 'Kafka does not create the topic until that many brokers are available',
+      differs: 'Kafka does not create the topic until there are enough brokers for the replication factor',
     },
   ),
   'transaction.state.log.segment.bytes': int(

@@ -127,7 +127,7 @@ export const generalOptions = {
   'client.quota.callback.class': className(null, 'Java class that sets client quotas.', { accepted: JVM }),
   'max.broker.partitions': int(
     '50000',
-    'Maximum number of partitions. Requests to create more topics or partitions are rejected.',
+    'Maximum total number of partitions. Requests to create topics or partitions beyond it are rejected.',
     { min: 1, own: true },
   ),
 }

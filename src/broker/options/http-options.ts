@@ -5,7 +5,7 @@ import { hostAndPortFault, NO_LISTENER } from './host-and-port.ts'
 export const httpOptions = {
   'http.listener': string(
     null,
-    'HOST:PORT of the HTTP listener, which serves the API, health checks, metrics and profiles. Port 0 picks a free port, :PORT binds all interfaces, and none disables the listener. `millrace start` defaults to 127.0.0.1:9644.',
+    'HOST:PORT of the HTTP listener, which serves the API, health checks, metrics, and CPU and heap profiles. Port 0 picks a free port, :PORT binds all interfaces, and none disables the listener. `millrace start` defaults to 127.0.0.1:9644.',
     { own: true, check: (text) => (text === NO_LISTENER ? null : hostAndPortFault(text)) },
   ),
   'http.max.connections': int(

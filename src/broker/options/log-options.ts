@@ -14,23 +14,23 @@ import {
 
 /** Options of the data directory and the defaults of topic configs. */
 export const logOptions = {
-  'compression.gzip.level': int('-1', 'Default for the topic config of the same name.', {
+  'compression.gzip.level': int('-1', 'Default for the topic config compression.gzip.level.', {
     min: -1,
     max: 9,
     check: gzipLevel,
     dynamic: true,
   }),
-  'compression.lz4.level': int('9', 'Default for the topic config of the same name.', {
+  'compression.lz4.level': int('9', 'Default for the topic config compression.lz4.level.', {
     min: 1,
     max: 17,
     dynamic: true,
     accepted: LEVEL,
   }),
-  'compression.type': string('producer', 'Default for the topic config of the same name.', {
+  'compression.type': string('producer', 'Default for the topic config compression.type.', {
     oneOf: ['uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer'],
     dynamic: true,
   }),
-  'compression.zstd.level': int('3', 'Default for the topic config of the same name.', {
+  'compression.zstd.level': int('3', 'Default for the topic config compression.zstd.level.', {
     min: -131072,
     max: 22,
     dynamic: true,
@@ -53,7 +53,7 @@ export const logOptions = {
     {
       dynamic: true,
       differs:
-        'when unset, 16 MiB is used, which holds about 600,000 keys; logs with more keys take several passes',
+        'when unset, the log cleaner uses 16 MiB, which holds about 600,000 keys; logs with more keys take several passes',
     },
   ),
   'log.cleaner.delete.retention.ms': long('86400000', 'Default for the topic config delete.retention.ms.', {
@@ -69,11 +69,15 @@ export const logOptions = {
       accepted: CLEANER_TABLE,
     },
   ),
-  'log.cleaner.io.buffer.size': int('524288', "Memory of the cleaner's read and write buffers, in bytes.", {
-    min: 0,
-    dynamic: true,
-    accepted: CLEANER_BUFFERS,
-  }),
+  'log.cleaner.io.buffer.size': int(
+    '524288',
+    "Memory of the log cleaner's read and write buffers, in bytes.",
+    {
+      min: 0,
+      dynamic: true,
+      accepted: CLEANER_BUFFERS,
+    },
+  ),
   'log.cleaner.io.max.bytes.per.second': double(
     '1.7976931348623157E308',
     'Maximum read and write rate of the log cleaner, in bytes per second.',
@@ -97,7 +101,7 @@ export const logOptions = {
     min: 0,
     dynamic: true,
   }),
-  'log.cleaner.threads': int('1', 'Number of threads of the cleaner.', {
+  'log.cleaner.threads': int('1', 'Number of log cleaner threads.', {
     min: 0,
     dynamic: true,
     accepted: LOOP,
@@ -218,7 +222,7 @@ export const logOptions = {
   'log.roll.ms': long(null, 'Default for the topic config segment.ms.', { dynamic: true }),
   'log.scrub.interval.ms': long(
     '604800000',
-    'Time in which the scrubber verifies the checksums of all closed segments once, in milliseconds. -1 disables scrubbing.',
+    'Time in which the background scrubber verifies the checksums of all closed log segments once, in milliseconds. -1 disables scrubbing.',
     { check: unlimitedOrPositive, own: true },
   ),
   'log.segment.bytes': int('1073741824', 'Default for the topic config segment.bytes.', {
@@ -233,7 +237,7 @@ export const logOptions = {
     min: 0,
     dynamic: true,
   }),
-  'min.insync.replicas': int('1', 'Default for the topic config of the same name.', {
+  'min.insync.replicas': int('1', 'Default for the topic config min.insync.replicas.', {
     min: 1,
     dynamic: true,
   }),
@@ -242,13 +246,21 @@ export const logOptions = {
     dynamic: true,
     accepted: LOOP,
   }),
-  'unclean.leader.election.enable': boolean('false', 'Default for the topic config of the same name.', {
-    dynamic: true,
-    accepted: RAFT,
-  }),
-  durability: string('fsync', 'Default for the topic config of the same name.', {
-    oneOf: ['fsync', 'cached'],
-    dynamic: true,
-    own: true,
-  }),
+  'unclean.leader.election.enable': boolean(
+    'false',
+    'Default for the topic config unclean.leader.election.enable.',
+    {
+      dynamic: true,
+      accepted: RAFT,
+    },
+  ),
+  durability: string(
+    'fsync',
+    'Default for the topic config durability: whether a write is acknowledged after fsync or once it is in the page cache.',
+    {
+      oneOf: ['fsync', 'cached'],
+      dynamic: true,
+      own: true,
+    },
+  ),
 }

@@ -20,17 +20,17 @@ export const peerOptions = {
   ),
   'peer.initial.brokers': list(
     null,
-    'The peer.listener addresses (HOST:PORT) of all brokers of a new cluster. Use the same list on each broker. The first broker creates the cluster once all are reachable, unless one of them is already in a cluster. Ignored after a broker has joined.',
+    'The peer.listener addresses (HOST:PORT) of all brokers of a new cluster. Use the same list on each broker. The first broker in the list creates the cluster once all are reachable, unless one of them is already in a cluster. Ignored after a broker has joined.',
     { own: true },
   ),
   'features.auto.activation': boolean(
     'true',
-    'Finalizes new feature levels automatically once all brokers support them and have run for features.auto.activation.delay.ms. Set to false to keep a downgrade to the previous release possible.',
+    'Finalizes (permanently enables) the feature levels of a new release automatically once all brokers support them and have run for features.auto.activation.delay.ms. Set to false to keep a downgrade to the previous release possible.',
     { own: true, dynamic: true },
   ),
   'features.auto.activation.delay.ms': long(
     '86400000',
-    'Time that all brokers must run without a restart before new feature levels are finalized, in milliseconds.',
+    'Time that all brokers must run without a restart before the feature levels of a new release are finalized (permanently enabled), in milliseconds.',
     { own: true, dynamic: true, min: 0 },
   ),
   'peer.secret': password(

@@ -68,7 +68,7 @@ export const securityOptions = {
     differs: MECHANISMS,
   }),
   'sasl.jaas.config': password(null, 'JAAS configuration of SASL.', { differs: JAAS }),
-  'sasl.kerberos.kinit.cmd': string('/usr/bin/kinit', 'Path of kinit.', {
+  'sasl.kerberos.kinit.cmd': string('/usr/bin/kinit', 'Path of the Kerberos kinit command.', {
     dynamic: true,
     accepted: KERBEROS,
   }),
@@ -103,10 +103,14 @@ export const securityOptions = {
     accepted: JVM,
   }),
   'sasl.login.class': className(null, 'Java class for the SASL login.', { accepted: JVM }),
-  'sasl.login.connect.timeout.ms': int(null, 'Connection timeout of the login provider, in milliseconds.', {
-    accepted: LOGIN,
-  }),
-  'sasl.login.read.timeout.ms': int(null, 'Read timeout of the login provider, in milliseconds.', {
+  'sasl.login.connect.timeout.ms': int(
+    null,
+    'Connection timeout for the SASL login provider, in milliseconds.',
+    {
+      accepted: LOGIN,
+    },
+  ),
+  'sasl.login.read.timeout.ms': int(null, 'Read timeout for the SASL login provider, in milliseconds.', {
     accepted: LOGIN,
   }),
   'sasl.login.refresh.buffer.seconds': short(
@@ -116,7 +120,7 @@ export const securityOptions = {
   ),
   'sasl.login.refresh.min.period.seconds': short(
     '60',
-    'Minimum time between refreshes of a login, in seconds.',
+    'Minimum time between refreshes of a SASL login credential, in seconds.',
     {
       dynamic: true,
       accepted: LOGIN,
@@ -140,14 +144,18 @@ export const securityOptions = {
   ),
   'sasl.login.retry.backoff.max.ms': long(
     '10000',
-    'Maximum backoff between login attempts, in milliseconds.',
+    'Maximum backoff between SASL login attempts, in milliseconds.',
     {
       accepted: LOGIN,
     },
   ),
-  'sasl.login.retry.backoff.ms': long('100', 'Initial backoff between login attempts, in milliseconds.', {
-    accepted: LOGIN,
-  }),
+  'sasl.login.retry.backoff.ms': long(
+    '100',
+    'Initial backoff between SASL login attempts, in milliseconds.',
+    {
+      accepted: LOGIN,
+    },
+  ),
   'sasl.mechanism.controller.protocol': string('GSSAPI', 'SASL mechanism used to connect to controllers.', {
     accepted: LOGIN,
   }),
@@ -155,61 +163,69 @@ export const securityOptions = {
     dynamic: true,
     accepted: LOGIN,
   }),
-  'sasl.oauthbearer.assertion.algorithm': string('RS256', 'Algorithm that signs a client assertion.', {
+  'sasl.oauthbearer.assertion.algorithm': string('RS256', 'Algorithm that signs an OAuth client assertion.', {
     oneOf: ['ES256', 'RS256'],
     anyCase: true,
     accepted: LOGIN,
   }),
-  'sasl.oauthbearer.assertion.claim.aud': string(null, 'Audience claim of a client assertion.', {
+  'sasl.oauthbearer.assertion.claim.aud': string(null, 'Audience claim of an OAuth client assertion.', {
     accepted: LOGIN,
   }),
-  'sasl.oauthbearer.assertion.claim.exp.seconds': int('300', 'Lifetime of a client assertion, in seconds.', {
-    min: 0,
-    max: 86400,
-    accepted: LOGIN,
-  }),
-  'sasl.oauthbearer.assertion.claim.iss': string(null, 'Issuer claim of a client assertion.', {
+  'sasl.oauthbearer.assertion.claim.exp.seconds': int(
+    '300',
+    'Lifetime of an OAuth client assertion, in seconds.',
+    {
+      min: 0,
+      max: 86400,
+      accepted: LOGIN,
+    },
+  ),
+  'sasl.oauthbearer.assertion.claim.iss': string(null, 'Issuer claim of an OAuth client assertion.', {
     accepted: LOGIN,
   }),
   'sasl.oauthbearer.assertion.claim.jti.include': boolean(
     'false',
-    'Includes a jti claim in the client assertion.',
+    'Includes a jti claim in the OAuth client assertion.',
     {
       accepted: LOGIN,
     },
   ),
   'sasl.oauthbearer.assertion.claim.nbf.seconds': int(
     '60',
-    'Number of seconds in the past from which a client assertion is valid.',
+    'Number of seconds in the past from which an OAuth client assertion is valid.',
     { min: 0, max: 3600, accepted: LOGIN },
   ),
-  'sasl.oauthbearer.assertion.claim.sub': string(null, 'Subject claim of a client assertion.', {
+  'sasl.oauthbearer.assertion.claim.sub': string(null, 'Subject claim of an OAuth client assertion.', {
     accepted: LOGIN,
   }),
-  'sasl.oauthbearer.assertion.file': string(null, 'File that contains a pre-generated client assertion.', {
-    accepted: LOGIN,
-  }),
+  'sasl.oauthbearer.assertion.file': string(
+    null,
+    'File that contains a pre-generated OAuth client assertion.',
+    {
+      accepted: LOGIN,
+    },
+  ),
   'sasl.oauthbearer.assertion.private.key.file': string(
     null,
-    'Path of the key that signs client assertions.',
+    'Path of the key that signs OAuth client assertions.',
     { accepted: LOGIN },
   ),
   'sasl.oauthbearer.assertion.private.key.passphrase': password(
     null,
-    'Passphrase of the key that signs client assertions.',
+    'Passphrase of the key that signs OAuth client assertions.',
     { accepted: LOGIN },
   ),
   'sasl.oauthbearer.assertion.template.file': string(
     null,
-    'File of headers and claims added to a client assertion.',
+    'File of headers and claims added to an OAuth client assertion.',
     { accepted: LOGIN },
   ),
-  'sasl.oauthbearer.client.credentials.client.id': string(null, 'Client id for the token endpoint.', {
+  'sasl.oauthbearer.client.credentials.client.id': string(null, 'Client id for the OAuth token endpoint.', {
     accepted: LOGIN,
   }),
   'sasl.oauthbearer.client.credentials.client.secret': password(
     null,
-    'Client secret for the token endpoint.',
+    'Client secret for the OAuth token endpoint.',
     { accepted: LOGIN },
   ),
   'sasl.oauthbearer.clock.skew.seconds': int(
@@ -248,32 +264,42 @@ export const securityOptions = {
   ),
   'sasl.oauthbearer.jwt.retriever.class': className(
     'org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever',
-    'Java class that fetches tokens.',
+    'Java class that fetches OAuth tokens.',
     { accepted: JVM },
   ),
   'sasl.oauthbearer.jwt.validator.class': className(
     'org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator',
-    'Java class that checks tokens.',
+    'Java class that validates OAuth tokens.',
     { accepted: JVM },
   ),
   'sasl.oauthbearer.scope': string(null, 'Scope requested from the OAuth token endpoint.', {
     accepted: LOGIN,
   }),
-  'sasl.oauthbearer.scope.claim.name': string('scope', 'Name of the scope claim.'),
-  'sasl.oauthbearer.sub.claim.name': string('sub', 'Name of the subject claim.'),
-  'sasl.oauthbearer.token.endpoint.url': string(null, 'Address of the token endpoint.', { accepted: LOGIN }),
+  'sasl.oauthbearer.scope.claim.name': string('scope', 'Name of the scope claim in OAuth tokens.'),
+  'sasl.oauthbearer.sub.claim.name': string('sub', 'Name of the subject claim in OAuth tokens.'),
+  'sasl.oauthbearer.token.endpoint.url': string(null, 'URL of the OAuth token endpoint.', {
+    accepted: LOGIN,
+  }),
   'sasl.server.callback.handler.class': className(null, 'Java class for SASL server callbacks.', {
     accepted: JVM,
   }),
   'sasl.server.max.receive.size': int('524288', 'Maximum size of a SASL token a client may send, in bytes.', {
     accepted: LOGIN_SIZE,
   }),
-  'ssl.allow.dn.changes': boolean('false', 'Lets a new key store have another distinguished name.', {
-    accepted: TLS,
-  }),
-  'ssl.allow.san.changes': boolean('false', 'Lets a new key store drop alternative names.', {
-    accepted: TLS,
-  }),
+  'ssl.allow.dn.changes': boolean(
+    'false',
+    'Allows a reloaded TLS certificate to have a different distinguished name.',
+    {
+      accepted: TLS,
+    },
+  ),
+  'ssl.allow.san.changes': boolean(
+    'false',
+    'Allows a reloaded TLS certificate to drop subject alternative names.',
+    {
+      accepted: TLS,
+    },
+  ),
   'ssl.cipher.suites': list('', 'The enabled TLS cipher suites. Empty enables the built-in defaults.', {}),
   'ssl.client.auth': string(
     'none',
@@ -292,13 +318,15 @@ export const securityOptions = {
     dynamic: true,
     accepted: JVM,
   }),
-  'ssl.key.password': password(null, 'Password of the private key.', { dynamic: true }),
-  'ssl.keymanager.algorithm': string('SunX509', 'Algorithm of the key manager.', {
+  'ssl.key.password': password(null, 'Password of the TLS private key.', { dynamic: true }),
+  'ssl.keymanager.algorithm': string('SunX509', 'Algorithm of the Java TLS key manager.', {
     dynamic: true,
     accepted: JVM,
   }),
-  'ssl.keystore.certificate.chain': password(null, 'Certificate chain in PEM.', { dynamic: true }),
-  'ssl.keystore.key': password(null, 'Private key in PEM.', { dynamic: true }),
+  'ssl.keystore.certificate.chain': password(null, "The broker's TLS certificate chain, in PEM format.", {
+    dynamic: true,
+  }),
+  'ssl.keystore.key': password(null, "The broker's TLS private key, in PEM format.", { dynamic: true }),
   'ssl.keystore.location': string(null, 'Path of the key store.', { dynamic: true }),
   'ssl.keystore.password': password(null, 'Password of the key store.', { dynamic: true }),
   'ssl.keystore.type': string('JKS', 'Format of the key store.', { dynamic: true, accepted: STORE }),
@@ -310,9 +338,12 @@ export const securityOptions = {
     dynamic: true,
     accepted: TLS,
   }),
-  'ssl.provider': string(null, 'Security provider of TLS.', { dynamic: true, accepted: JVM }),
-  'ssl.secure.random.implementation': string(null, 'Random source of TLS.', { dynamic: true, accepted: JVM }),
-  'ssl.trustmanager.algorithm': string('PKIX', 'Algorithm of the trust manager.', {
+  'ssl.provider': string(null, 'Java security provider for TLS.', { dynamic: true, accepted: JVM }),
+  'ssl.secure.random.implementation': string(null, 'Java SecureRandom implementation for TLS.', {
+    dynamic: true,
+    accepted: JVM,
+  }),
+  'ssl.trustmanager.algorithm': string('PKIX', 'Algorithm of the Java TLS trust manager.', {
     dynamic: true,
     accepted: JVM,
   }),

@@ -185,7 +185,7 @@ export const topicOptions = {
   ),
   'counter.enable': boolean(
     'false',
-    "Treats each record as a counter increment. The record's key names the counter, and the topic name is the counter namespace.",
+    "Treats each record of the topic as an increment of one of the broker's built-in counters. The record's key names the counter, and the topic name is the counter namespace.",
     { dynamic: true, own: true },
   ),
   'delayed.target': string(
@@ -200,7 +200,7 @@ export const topicOptions = {
   ),
   'fence.required': boolean(
     'false',
-    'Like fence.enable, and also rejects records without the fence.lock and fence.token headers.',
+    'Rejects records that carry a stale fencing token for a distributed lock, like fence.enable, and also records without the fence.lock and fence.token headers.',
     { dynamic: true, own: true },
   ),
   durability: string(

@@ -156,7 +156,7 @@ function neverGiven(lock: string, token: number): string {
 }
 
 const MESSAGES = {
-  missing: 'the record must have the headers fence.lock and fence.token',
+  missing: 'the record must have the headers fence.lock and fence.token (a lock name and its fencing token)',
   malformed: 'the fence.lock header must be a valid lock name, and fence.token must be a positive integer',
 } as const
 

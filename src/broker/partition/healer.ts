@@ -135,7 +135,7 @@ export class Healer {
     if (replica.consensus.leader === null) log.replica.stickAt(null)
     if (!hasWaited || !replica.consensus.isLeading || from >= endOffset) return
     this.#logger.error(
-      'uncommitted records are corrupt; stepping down as leader so that another replica takes over, possibly without them',
+      'uncommitted records are corrupt; stepping down as leader so that another replica takes over, possibly without those records',
       { topic, partition: index, from, endOffset },
     )
     log.replica.stickAt(from)

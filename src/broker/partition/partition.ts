@@ -266,7 +266,7 @@ export class Partition {
       case 'ok':
         return isAdmitted(batch, admission, this.admissions, this.producers)
           ? null
-          : refused(ERROR_CODES.INVALID_TXN_STATE, 'the record is not part of an open transaction')
+          : refused(ERROR_CODES.INVALID_TXN_STATE, 'cannot write: the producer has no open transaction')
       case 'duplicate':
         return {
           errorCode: 0,

@@ -169,21 +169,23 @@ const REFUSALS: { readonly [Reason in RefusedRecord['reason']]: Refusal } = {
   'no-delivery': {
     errorCode: ERROR_CODES.INVALID_RECORD,
     batchMessage: () =>
-      'invalid delivery time for a delay topic: deliver-at must be a timestamp such as 2030-01-31T08:00:00Z or Unix milliseconds (not seconds), and deliver-after a duration such as PT30S or 30s, up to the year 9999',
+      'invalid delivery time for a delay topic: deliver-at must be a timestamp such as 2030-01-31T08:00:00Z or Unix milliseconds (not seconds), and deliver-after a duration such as PT30S or 30s, up to the year 9999 (both are record headers)',
     recordMessage: () =>
-      'deliver-at must be Unix milliseconds (not seconds) or a timestamp such as 2030-01-31T08:00:00Z, and deliver-after must be a duration such as PT30S or 30s',
+      'the record header deliver-at must be Unix milliseconds (not seconds) or a timestamp such as 2030-01-31T08:00:00Z, and deliver-after must be a duration such as PT30S or 30s',
   },
   'too-large-to-wait': {
     errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () => `records in a delay topic can be at most ${WAITING_BYTES_MAX} bytes uncompressed`,
-    recordMessage: () => `the record is larger than ${WAITING_BYTES_MAX} bytes`,
+    batchMessage: () =>
+      `records in a delay topic can be at most ${WAITING_BYTES_MAX} bytes uncompressed (a delay topic is one with delayed.target)`,
+    recordMessage: () =>
+      `the record is larger than ${WAITING_BYTES_MAX} bytes, the limit for delayed delivery`,
   },
   'no-schedule-id': {
     errorCode: ERROR_CODES.INVALID_RECORD,
     batchMessage: () =>
-      'the schedule-id header of a record in a delay topic must be 1 to 200 bytes with no slashes',
+      'the schedule-id header of a record in a delay topic (one with delayed.target) must be 1 to 200 bytes with no slashes',
     recordMessage: () =>
-      'schedule-id must be 1 to 200 bytes of text with no slashes or control characters, and must not be . or ..',
+      'the record header schedule-id must be 1 to 200 bytes of text with no slashes or control characters, and must not be . or ..',
   },
 }
 
@@ -197,7 +199,7 @@ function tooLargeUnpacked(config: TopicConfig): BatchRefusal {
   const { bytesMax } = unpackLimits(config)
   return tooLarge(
     config.unpacksBatches
-      ? `a batch for a compacted topic or a topic with fence.enable is limited to ${LOOP_LIMITS.recordsMax} records and ${bytesMax} uncompressed bytes`
+      ? `a batch for a compacted topic or a topic with fence.enable (fencing token checks) is limited to ${LOOP_LIMITS.recordsMax} records and ${bytesMax} uncompressed bytes`
       : `the batch decompresses to more than ${bytesMax} bytes, or to more than ${DECOMPRESSION_LIMITS.ratioMax} times its compressed size`,
   )
 }

@@ -475,7 +475,7 @@ export class PartitionRegistry {
       if (topic.deleted) partition.replica.markDeleted()
       else if (partition.replica.isLed) this.#tellLeadership(partition, true)
     }
-    this.#logger.debug('leading partitions', { count: whole.length })
+    this.#logger.debug('started leading partitions', { count: whole.length })
   }
 
   #tellLeadership(partition: Partition, isLeading: boolean): void {

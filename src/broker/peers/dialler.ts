@@ -69,7 +69,7 @@ export class Dialler {
   stop(): void {
     this.#attempt++
     this.#timer?.cancel()
-    this.#handshake?.give(new Error('the connection attempt was canceled'))
+    this.#handshake?.give(new Error('the connection attempt to another broker was canceled'))
     this.#pair?.close()
     this.#pair = null
   }

@@ -219,7 +219,13 @@ export class PeerNetwork {
     const guest = new GuestConnection(connection, environment, handlers, (error) => {
       this.#guests.delete(guest)
       const fields = { address: connection.remoteAddress }
-      if (error !== null) tellEnd(this.#log, 'lost a temporary connection from another broker', fields, error)
+      if (error !== null)
+        tellEnd(
+          this.#log,
+          'lost a temporary connection from another broker, such as one that is joining the cluster',
+          fields,
+          error,
+        )
     })
     this.#guests.add(guest)
   }

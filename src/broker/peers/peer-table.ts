@@ -156,7 +156,7 @@ export class PeerTable implements PairOwner {
     if (nodeId! < own!)
       throw new PeerRefusedError(
         'wrong-direction',
-        `node ${nodeId} must wait for node ${own} to open the connection`,
+        `node ${nodeId} must wait for node ${own} to open the connection between the two brokers`,
       )
     checkRelease(this.setting, other)
     const peer = this.#peers.get(nodeId!)
@@ -169,7 +169,10 @@ export class PeerTable implements PairOwner {
     if (before === undefined) return
     if (before.directoryId !== other.directoryId) throw nodeTaken(before, other)
     if (before.incarnation === incarnation && link < before.link)
-      throw new PeerRefusedError('outdated', `node ${nodeId} has already opened a newer connection`)
+      throw new PeerRefusedError(
+        'outdated',
+        `node ${nodeId} has already opened a newer connection to this broker`,
+      )
   }
 
   /** Takes a connection that another broker has made. */

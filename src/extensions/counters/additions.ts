@@ -28,11 +28,11 @@ export function readAdditions(body: unknown): readonly Addition[] | string {
     return typeof addition === 'string' ? addition : [addition]
   }
   if (body.length === 0 || body.length > ADDITIONS_MAX)
-    return `a batch must contain 1 to ${ADDITIONS_MAX} increments; got ${body.length}`
+    return `a batch must contain 1 to ${ADDITIONS_MAX} counter increments; got ${body.length}`
   const additions: Addition[] = []
   for (const one of body as unknown[]) {
     const addition = additionOf(one)
-    if (typeof addition === 'string') return `increment at index ${additions.length}: ${addition}`
+    if (typeof addition === 'string') return `counter increment at index ${additions.length}: ${addition}`
     additions.push(addition)
   }
   return additions

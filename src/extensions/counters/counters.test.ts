@@ -105,7 +105,7 @@ describe('counters over HTTP', () => {
     ['POST', 'a', { name: 'a', by: 1.5 }, 'by must be a signed 64-bit integer'],
     ['POST', 'a', { name: 'a', by: '9223372036854775808' }, 'by must be a signed 64-bit integer'],
     ['POST', 'a', [{ name: 'a' }, { name: 'a', times: 2 }], 'increment at index 1: unknown field "times"'],
-    ['POST', 'a', [], 'a batch must contain 1 to 1000 increments; got 0'],
+    ['POST', 'a', [], 'a batch must contain 1 to 1000 counter increments; got 0'],
     ['POST', 'a%20b', { name: 'a' }, 'a counter namespace must be a valid topic name'],
     ['POST', 'a', { name: '\ud83d' }, 'valid Unicode characters, contain no control characters'],
     ['GET', 'a/100%', undefined, 'write a literal % as %25'],
@@ -121,5 +121,5 @@ it('metrics tell how many counters there are, and how much is counted', async ()
   await ask('POST', 'told', [{ name: 'a' }, { name: 'b' }, { name: 'c' }, { name: 'a' }])
   const scrape = await Scrape.of(broker.httpUrl)
   expect(scrape.value('millrace_counters', { namespace: 'told' })).toBe(3)
-  expect(scrape.value('millrace_counter_additions_total', { namespace: 'told' })).toBe(4)
+  expect(scrape.value('millrace_counter_increments_total', { namespace: 'told' })).toBe(4)
 })

@@ -22,53 +22,58 @@ export const DOCS = {
   getCounter: {
     summary: 'Get a counter',
     description:
-      'Returns the value of a counter. With `window`, also returns the amount added recently. Window tracking starts with the first such request unless the namespace enables `windows`.',
+      "Returns the value of a counter. With `window`, also returns the amount added in that recent period, such as `5m`. Tracking of recent amounts starts with the first such request, unless the counter's namespace has the `windows` setting enabled.",
     example: { parameters: HOME, response: COUNTER },
   },
   deleteCounter: {
     summary: 'Delete a counter',
-    description: 'Deletes a counter with its sketches and time windows, and returns its last value.',
+    description:
+      'Deletes a counter with its sketches (distinct count, top-k, quantiles) and per-time-window totals, and returns its last value.',
     example: { parameters: HOME, response: COUNTER },
   },
   resetCounter: {
     summary: 'Reset a counter',
     description:
-      'Atomically sets a counter to 0 and returns its previous value. Also clears its sketches, but keeps its time windows.',
+      'Atomically sets a counter to 0 and returns its previous value. Also clears its sketches (distinct count, top-k, quantiles), but keeps its per-time-window totals.',
     example: { parameters: HOME, response: COUNTER },
   },
   watchCounter: {
     summary: 'Stream the value of a counter',
-    description: 'Sends the current value, then the new value at most once per second while it changes.',
+    description:
+      "Sends a counter's current value, then the new value at most once per second while it changes.",
     example: { parameters: HOME, response: `id: 0\ndata: ${JSON.stringify(COUNTER)}\n\n` },
   },
   listNamespaces: {
     summary: 'List counter namespaces',
     description:
-      'Returns a page of namespaces, sorted by name. Lists only namespaces on which the caller has the `describe` permission.',
+      'Returns a page of counter namespaces (named groups of counters), sorted by name. Lists only namespaces on which the caller has the `describe` permission.',
     example: { response: { namespaces: [{ name: 'web', counters: 412, settings: SETTINGS }], next: null } },
   },
   getCounterSettings: {
     summary: 'Get the settings of a counter namespace',
-    description: 'Returns the settings of a namespace, or 404 if it has none.',
+    description: 'Returns the settings of a counter namespace, or 404 if it has none.',
     example: { parameters: WEB, response: SETTINGS },
   },
   putCounterSettings: {
     summary: 'Create or replace the settings of a counter namespace',
     description:
-      'Replaces all settings of a namespace. After a 503, send the request again so that every counter partition applies the change.',
-    responses: { 200: 'The settings were replaced.', 201: 'The settings were created.' },
+      'Replaces all settings of a counter namespace. After a 503, the change may apply to only some of its counters, so send the request again.',
+    responses: {
+      200: 'The counter namespace settings were replaced.',
+      201: 'The counter namespace settings were created.',
+    },
     example: { parameters: WEB, request: SETTINGS, response: SETTINGS },
   },
   deleteCounterSettings: {
     summary: 'Delete the settings of a counter namespace',
-    description: 'Removes all settings of a namespace. Its counters are kept.',
-    responses: { 200: 'The settings were deleted. The body holds their last values.' },
+    description: 'Removes all settings of a counter namespace. Its counters are kept.',
+    responses: { 200: 'The counter namespace settings were deleted. The body holds their last values.' },
     example: { parameters: WEB, response: SETTINGS },
   },
   recountCounters: {
     summary: 'Verify counters',
     description:
-      'Recomputes up to 100,000 counters from their topic and increment history, and reports mismatches. No counter is changed. A broker runs one recount at a time.',
+      'Recomputes up to 100,000 counters from the topic that feeds them and their increment history, and reports those whose stored value differs. No counter is changed. A broker runs one such recount at a time.',
     example: {
       parameters: WEB,
       response:
@@ -78,7 +83,7 @@ export const DOCS = {
   getCounterParts: {
     summary: "Get each cluster's contribution to a counter",
     description:
-      'Returns what this cluster added (`own`) and what was merged from other clusters (`imported`).',
+      'For a counter that several clusters increment, returns what this cluster added (`own`) and what was merged from other clusters (`imported`).',
     example: {
       parameters: HOME,
       response: {
@@ -91,7 +96,7 @@ export const DOCS = {
   mergeCounterPart: {
     summary: "Merge another cluster's contribution to a counter",
     description:
-      'Merges the `own` part of the same counter in another cluster. Repeated, late and reordered merges never count twice.',
+      'Merges what another cluster added to the same counter (`own` in its response to `getCounterParts`) into this cluster. Repeated, late and reordered merges never count twice.',
     example: { parameters: HOME, request: { origin: 'berlin', ...PART }, response: COUNTER },
   },
   addElements: {
@@ -107,7 +112,8 @@ export const DOCS = {
   },
   addItems: {
     summary: 'Add items to a top-k list',
-    description: 'Counts occurrences of items, such as search terms. A counter tracks its top 1,000 items.',
+    description:
+      "Counts occurrences of items, such as search terms, in a counter's top-k list. Each counter tracks its top 1,000 items.",
     example: {
       parameters: SEARCHES,
       request: ['bread', { item: 'soup', by: 4 }],
@@ -131,12 +137,14 @@ export const DOCS = {
   },
   addValues: {
     summary: 'Add values to a quantile sketch',
-    description: 'Records measurements, such as latencies, so that you can query their quantiles.',
+    description:
+      'Records measurements, such as latencies, in a counter so that you can query their quantiles.',
     example: { parameters: LATENCY, request: [12.5, 8, 9.25, 310], response: { name: 'latency' } },
   },
   getQuantiles: {
     summary: 'Get quantiles',
-    description: 'Returns up to 20 quantiles (percentiles) of the recorded values, accurate to 1%.',
+    description:
+      'Returns up to 20 quantiles (percentiles) of the values recorded in a counter, accurate to 1%.',
     example: {
       parameters: { ...LATENCY, q: '0.5,1' },
       response: {

@@ -181,7 +181,7 @@ export function windowOf(length: string | undefined): number | null | HttpAnswer
   if (length === undefined) return null
   const ms = lengthMs(length)
   return ms === null
-    ? problem('bad-request', 'window must be a duration such as 10s, 5m, 1h or 30d, up to 366d')
+    ? problem('bad-request', 'the counter window must be a duration such as 10s, 5m, 1h or 30d, up to 366d')
     : Math.ceil(ms / 1_000)
 }
 
@@ -200,7 +200,7 @@ export async function valueIn(
     if (!isTimed)
       return problem(
         'not-counted',
-        'cannot track time windows for this counter: the memory reserved for windows is full; delete unused counters',
+        'cannot track time windows (recent totals) for this counter: the memory reserved for windows is full; delete unused counters',
       )
     found = await counters.value(namespace, name, lengthS, more)
   }
@@ -232,6 +232,6 @@ export async function behindProblem(
     ? null
     : problem(
         'not-ready',
-        `timed out waiting for the counters to catch up with topic ${namespace}; try again, or omit mode=exact`,
+        `timed out waiting for the counters to catch up with topic ${namespace}, which feeds them; try again, or omit mode=exact to read a possibly stale value`,
       )
 }

@@ -28,7 +28,8 @@ export const NAMESPACE_PARAMETER: Readonly<Record<string, JsonSchema>> = {
   namespace: {
     type: 'string',
     pattern: NAMESPACE.source,
-    description: 'The counter namespace: letters, digits, dots, hyphens and underscores.',
+    description:
+      'The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores.',
   },
 }
 
@@ -43,10 +44,10 @@ const ADDITION: JsonSchema = {
       by: {
         type: 'integer',
         description:
-          'The amount to add, which can be negative. Send a number of more than 15 digits as a string. Default: 1.',
+          'The amount to add to the counter, which can be negative. Send a number of more than 15 digits as a string. Default: 1.',
         'x-also': { type: 'string', pattern: '^[+-]?\\d{1,19}$' },
       },
-      get: { type: 'boolean', description: 'If true, the response includes the new value.' },
+      get: { type: 'boolean', description: "If true, the response includes the counter's new value." },
     },
     ['name'],
   ),
@@ -64,26 +65,29 @@ export const ADDITIONS: JsonSchema = {
       minItems: 1,
       maxItems: ADDITIONS_MAX,
       items: ADDITION,
-      description: 'A batch of up to 1,000 increments.',
+      description: 'A batch of up to 1,000 counter increments.',
     },
   ],
-  description: 'One increment or an array of increments.',
+  description: 'One counter increment or an array of increments.',
 }
 
 const ADDED: JsonSchema = {
   ...object(
     {
       name: NAME,
-      value: { ...VALUE, description: 'The new value. Present only if the request set `get`.' },
+      value: {
+        ...VALUE,
+        description: "The counter's new value. Present only if the increment had `get: true`.",
+      },
       error: {
         type: 'string',
-        description: 'Why the increment was not applied. Used only in batch responses.',
+        description: 'Why the counter increment was not applied. Used only in batch responses.',
       },
     },
     ['name'],
   ),
   title: 'IncrementResult',
-  description: 'The result of one increment.',
+  description: 'The result of one counter increment.',
 }
 
 /** The answer to a POST. */
@@ -94,11 +98,11 @@ export const RESULTS: JsonSchema = {
     {
       title: 'BatchIncrementResponse',
       ...object({ results: { type: 'array', items: ADDED } }, ['results']),
-      description: 'The results of a batch, in request order.',
+      description: 'The results of a batch of counter increments, in request order.',
     },
   ],
   description:
-    'The increment was applied, or the batch was processed. In a batch, check each result for `error`.',
+    'The counter increment was applied, or the batch was processed. In a batch, check each result for `error`.',
 }
 
 /** A counter and its value. */
@@ -115,12 +119,12 @@ export const SHOW_QUERY: Readonly<Record<string, JsonSchema>> = {
     enum: ['latest', 'exact'],
     default: 'latest',
     description:
-      'For a counter fed by a topic, `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait.',
+      'For a counter that counts the records of a topic (`counter.enable=true`), `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait.',
   },
   window: {
     type: 'string',
     pattern: LENGTH.source,
-    description: 'Also return the amount added in this recent time window, such as `5m`.',
+    description: 'Also return the amount added to the counter in this recent time window, such as `5m`.',
   },
 }
 
@@ -130,13 +134,13 @@ export const STANDING: Readonly<Record<string, JsonSchema>> = {
     type: 'array',
     items: { type: 'integer', minimum: 0 },
     description:
-      'For a counter fed by a topic: one offset per partition. All records before that offset have been counted.',
+      'For a counter that counts the records of a topic: one offset per partition. All records before that offset have been counted.',
   },
   lag_ms: {
     type: ['integer', 'null'],
     minimum: 0,
     description:
-      'For a counter fed by a topic: the age in milliseconds of the oldest uncounted record, or null if unknown.',
+      'For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown.',
   },
 }
 
@@ -150,15 +154,18 @@ export const SHOWN_COUNTER: JsonSchema = {
         title: 'WindowSum',
         ...object(
           {
-            value: { ...VALUE, description: 'The amount added since `since_ms`.' },
+            value: {
+              ...VALUE,
+              description: 'The amount added to the counter since the start of the time window (`since_ms`).',
+            },
             since_ms: {
               type: 'integer',
-              description: 'The start of the window, in milliseconds since the Unix epoch.',
+              description: "The start of the counter's time window, in milliseconds since the Unix epoch.",
             },
           },
           ['value', 'since_ms'],
         ),
-        description: 'The amount added in the requested time window.',
+        description: 'The amount added to the counter in the requested time window.',
       },
       ...STANDING,
     },
@@ -171,7 +178,7 @@ export const SHOWN_COUNTER: JsonSchema = {
 /** The answer to what takes a value away. */
 export const COUNTER_BEFORE: JsonSchema = {
   ...COUNTER,
-  description: 'The value of the counter just before the operation.',
+  description: 'The value of the counter just before it was reset or deleted.',
 }
 
 /** A page of counters. */
@@ -192,5 +199,5 @@ export const WATCHED: JsonSchema = {
   type: 'string',
   contentMediaType: 'text/event-stream',
   description:
-    'Server-sent events: the current value, then the new value after each second in which it changed.',
+    "Server-sent events: the counter's current value, then the new value after each second in which it changed.",
 }

@@ -169,7 +169,7 @@ it('a record whose target is gone is a dead letter, and holds up nothing', async
   const headers = letter!.headers.map((header) => [header.key, String(header.value)])
   expect(Object.fromEntries(headers)).toMatchObject({
     '__connect.errors.topic': 'orders.delay',
-    '__connect.errors.exception.message': 'target topic nowhere does not exist',
+    '__connect.errors.exception.message': "the delayed record's target topic nowhere does not exist",
   })
   await set('other')
   await rig.write('orders.delay', [value('c')])

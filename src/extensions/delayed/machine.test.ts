@@ -178,7 +178,7 @@ describe('a machine of delayed records', () => {
       '__connect.errors.topic': 'orders.delay',
       '__connect.errors.partition': '3',
       '__connect.errors.offset': '1',
-      '__connect.errors.exception.message': 'target topic orders does not exist',
+      '__connect.errors.exception.message': "the delayed record's target topic orders does not exist",
     })
     expect(waitingIn(machine)).toMatchObject({ count: 0 })
   })

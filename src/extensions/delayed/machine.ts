@@ -233,10 +233,10 @@ export class DelayedMachine
 function reasonOf(route: 'no-target' | 'no-topic' | 'needs-key', target: string | null): string {
   switch (route) {
     case 'no-target':
-      return 'delayed.target was removed from the delay topic'
+      return 'the delayed record has no destination: the config delayed.target was removed from the delay topic'
     case 'no-topic':
-      return `target topic ${target} does not exist`
+      return `the delayed record's target topic ${target} does not exist`
     case 'needs-key':
-      return `target topic ${target} requires a record key`
+      return `the delayed record's target topic ${target} requires a record key`
   }
 }

@@ -10,7 +10,7 @@ export const DOCS = {
   listDelayed: {
     summary: 'List pending delayed records',
     description:
-      'Returns the position and due time of each record in a delay topic that has not been delivered yet, and their total count.',
+      'Returns the partition, offset and due time of each undelivered record in a delay topic (which holds records until they are due), and their total count.',
     example: {
       parameters: { topic: 'orders.delay' },
       response: { waiting: 1, records: [RECORD], next: null },
@@ -19,7 +19,7 @@ export const DOCS = {
   cancelDelayed: {
     summary: 'Cancel a delayed record',
     description:
-      'Cancels a pending record so that it is never delivered. Fails with 404 if no pending record has this ID, for example because it was already delivered.',
+      'Cancels a pending delayed record so that it is never delivered. Fails with 404 if no pending record has this ID, for example because it was already delivered.',
     example: {
       parameters: { topic: 'orders.delay', schedule_id: 'reminder-42' },
       response: { schedule_id: 'reminder-42' },

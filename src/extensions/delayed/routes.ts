@@ -54,13 +54,13 @@ async function inRoom(
   if (room === null)
     return problem(
       'not-found',
-      `${topic} is not a delay topic: it does not exist, or its delayed.target config is not set`,
+      `${topic} is not a delay topic (one that holds records for later delivery): it does not exist, or its delayed.target config is not set`,
     )
   const answer = await ask(room)
   return isRefused(answer)
     ? problem(
         'not-ready',
-        `the pending records of delay topic ${topic} are unavailable because a partition has no leader: try again`,
+        `the pending delayed records of delay topic ${topic} are unavailable because a partition has no leader: try again`,
       )
     : answer
 }
@@ -127,6 +127,9 @@ async function cancel(
     return jsonAnswer(200, { schedule_id: name })
   return (
     replies.find(isRefused) ??
-    problem('not-found', `delay topic ${topic} has no pending record with schedule ID ${name}`)
+    problem(
+      'not-found',
+      `delay topic ${topic} has no pending record with schedule ID ${name}: the delayed record may already have been delivered or cancelled`,
+    )
   )
 }

@@ -5,13 +5,15 @@ import { CURSOR, NEXT_PAGE } from '../../base/json-shapes.ts'
 export const TOPIC_PARAMETER: Readonly<Record<string, JsonSchema>> = {
   topic: {
     type: 'string',
-    description: 'The name of a delay topic, which is a topic with the `delayed.target` config.',
+    description:
+      'The name of a delay topic, which holds records until they are due and then delivers them to the topic in its `delayed.target` config.',
   },
 }
 
 const SCHEDULE_ID: JsonSchema = {
   type: 'string',
-  description: "The record's `schedule-id` header. If it has none, its partition and offset, such as `0-17`.",
+  description:
+    'The ID of a delayed record: its `schedule-id` header. If it has none, its partition and offset, such as `0-17`.',
 }
 
 export const RECORD_PARAMETERS: Readonly<Record<string, JsonSchema>> = {
@@ -27,7 +29,7 @@ export const LIST_QUERY: Readonly<Record<string, JsonSchema>> = {
     minimum: 0,
     maximum: 1_000,
     default: 100,
-    description: 'The maximum number of records per page. Use 0 to get only the count.',
+    description: 'The maximum number of delayed records per page. Use 0 to get only their total count.',
   },
 }
 
@@ -39,7 +41,8 @@ export const WAITING_PAGE: JsonSchema = {
     waiting: {
       type: 'integer',
       minimum: 0,
-      description: 'The total number of pending records in the delay topic.',
+      description:
+        'The total number of delayed records in the topic that are waiting for their delivery time.',
     },
     records: {
       type: 'array',
@@ -51,11 +54,11 @@ export const WAITING_PAGE: JsonSchema = {
           schedule_id: SCHEDULE_ID,
           partition: { type: 'integer', minimum: 0 },
           offset: { type: 'integer', minimum: 0 },
-          scheduled_for: { type: 'string', description: 'When the record is due for delivery.' },
+          scheduled_for: { type: 'string', description: 'When the delayed record is due for delivery.' },
         },
         required: ['schedule_id', 'partition', 'offset', 'scheduled_for'],
       },
-      description: 'The pending records, sorted by partition and offset.',
+      description: 'The pending delayed records, sorted by partition and offset.',
     },
     next: NEXT_PAGE,
   },

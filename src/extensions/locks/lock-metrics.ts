@@ -9,10 +9,10 @@ const TOLD: Readonly<Record<keyof LockCounts, Told>> = {
   held: [
     'millrace_locks_held',
     'gauge',
-    'Current lock holders. A lock with several holders counts once per holder.',
+    'Current holders of distributed locks. A lock with several holders counts once per holder.',
   ],
-  waiting: ['millrace_lock_waiters', 'gauge', 'Requests currently waiting to acquire a lock.'],
-  grants: ['millrace_lock_grants_total', 'counter', 'Successful lock acquisitions.'],
+  waiting: ['millrace_lock_waiters', 'gauge', 'Requests currently waiting to acquire a distributed lock.'],
+  grants: ['millrace_lock_grants_total', 'counter', 'Successful acquisitions of distributed locks.'],
   expired: [
     'millrace_lock_expired_total',
     'counter',

@@ -9,7 +9,7 @@ const REFUSALS = refusalTexts('locks', 'the lock service is overloaded with requ
 export const problem = problemsOf({
   'bad-request': { status: 400, title: 'Invalid request' },
   'lock-held': { status: 409, title: 'The lock is held by another client' },
-  'lock-lost': { status: 409, title: 'The token does not hold the lock' },
+  'lock-lost': { status: 409, title: 'The fencing token does not hold the lock' },
   'too-many-locks': { status: 503, title: 'Too many locks or waiting requests' },
   'not-ready': { status: 503, title: 'The lock service is temporarily unavailable' },
 })

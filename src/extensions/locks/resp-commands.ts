@@ -47,14 +47,14 @@ export function lockCommands(locks: Locks): readonly RespCommand[] {
       name: 'LOCK.RENEW',
       usage: 'name token',
       summary:
-        'Extends the lease on a lock by its original TTL and returns 1, or 0 if the token does not hold the lock',
+        'Extends the lease on a lock by its original TTL and returns 1, or 0 if the fencing token does not hold the lock',
       needs: USING,
       handle: (call) => changeHeld(call, 'renew'),
     },
     {
       name: 'LOCK.RELEASE',
       usage: 'name token',
-      summary: 'Releases a lock and returns 1, or 0 if the token does not hold the lock',
+      summary: 'Releases a lock and returns 1, or 0 if the fencing token does not hold the lock',
       needs: USING,
       handle: (call) => changeHeld(call, 'release'),
     },

@@ -34,14 +34,14 @@ export const DOCS = {
   releaseLock: {
     summary: 'Release a lock',
     description:
-      'Releases the lease identified by `token`, so that the next waiting request can acquire the lock. Fails with 409 if the token does not hold the lock.',
+      'Releases the lock lease identified by the fencing token in `token`, so that the next waiting request can acquire the lock. Fails with 409 if the token does not hold the lock.',
     example: { parameters: { ...parameters, token: 1 }, response: { name: 'report', token: 1 } },
   },
   renewLock: {
     summary: 'Renew a lock',
     description:
-      'Extends the lease by its original `ttl_ms`. The fencing token stays the same. Fails with 409 if the lock has expired or was released.',
-    responses: { 200: 'The lease was renewed.' },
+      'Extends the lease on a lock by its original `ttl_ms`. The fencing token stays the same. Fails with 409 if the lock has expired or was released.',
+    responses: { 200: 'The lease on the lock was renewed.' },
     example: { parameters, request: { token: 1 }, response: HELD },
   },
   watchLock: {

@@ -101,7 +101,7 @@ async function acquire(locks: Locks, request: HttpRequest): Promise<HttpAnswer> 
   if (request.idempotency !== undefined && waitMs > UNANSWERED_MS_MAX)
     return problem(
       'bad-request',
-      `wait_ms must be at most ${UNANSWERED_MS_MAX} if the request has an Idempotency-Key header`,
+      `wait_ms (how long to wait for the lock) must be at most ${UNANSWERED_MS_MAX} if the request has an Idempotency-Key header`,
     )
   return answerOf(name, await locks.acquire({ name, owner, data, limit, ttlMs, delayMs }, waitMs, request))
 }
@@ -166,7 +166,7 @@ function answerOf(name: string, reply: LockReply | Refused): HttpAnswer {
     case 'lost':
       return problem(
         'lock-lost',
-        `this token does not hold lock ${name}: the lock expired or was released; acquire it again`,
+        `this fencing token does not hold lock ${name}: the token is wrong, or its lease expired or was released; use the token from your latest acquire, or acquire the lock again`,
       )
     default:
       return problem('not-ready', `the wait for lock ${name} was interrupted: try again`)

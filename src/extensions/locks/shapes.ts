@@ -49,7 +49,7 @@ const LIMIT: JsonSchema = {
   minimum: 1,
   maximum: HOLDERS_MAX,
   description:
-    'The maximum number of concurrent holders, including this one. A value above 1 makes the lock a semaphore.',
+    'The maximum number of concurrent holders of the lock, including the caller. A value above 1 makes the lock a semaphore.',
 }
 
 /** The body of a request for a lock. */
@@ -80,7 +80,7 @@ export const ASK: JsonSchema = {
 export const RENEWAL: JsonSchema = {
   ...exactObject({ token: TOKEN }),
   title: 'LockRenewal',
-  description: 'The fencing token of the lease to renew.',
+  description: 'The fencing token of the lock lease to renew.',
 }
 
 export const LOCK_PARAMETERS: Readonly<Record<string, JsonSchema>> = { name: NAME }
@@ -89,7 +89,7 @@ export const TOKEN_QUERY: Readonly<Record<string, JsonSchema>> = { token: TOKEN 
 const EXPIRES_IN: JsonSchema = {
   type: 'integer',
   minimum: 0,
-  description: 'The milliseconds until the lease expires, unless it is renewed.',
+  description: 'The milliseconds until the lease on the lock expires, unless it is renewed.',
 }
 
 /** The answer to who has a lock. */
@@ -126,7 +126,7 @@ export const LOCK: JsonSchema = {
     holders: {
       type: 'array',
       items: HOLDER,
-      description: 'The current holders, oldest first. Empty if the lock is free.',
+      description: 'The current holders of the lock, oldest first. Empty if the lock is free.',
     },
     waiting: { type: 'integer', minimum: 0, description: 'The number of requests waiting for the lock.' },
   }),

@@ -147,7 +147,7 @@ export function levelsOf<Limit extends FoundLimit>(
   const levels: Level<Limit>[] = []
   for (const { name, key } of target.levels) {
     const limit = limits.get(name)
-    if (limit === undefined) return `limit ${name} does not exist`
+    if (limit === undefined) return `rate limit ${name} does not exist`
     if (!levels.some((level) => level.limit === limit && level.key === key)) levels.push({ limit, key })
   }
   return levels

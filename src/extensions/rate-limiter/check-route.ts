@@ -25,7 +25,7 @@ interface CheckRequest {
 export function checkRoute(limits: LocalLimits): HttpRoute {
   const handle = async (request: HttpRequest): Promise<HttpAnswer> => {
     const { domain = 'default' } = request.query
-    if (!isName(domain)) return problem('bad-request', `domain must ${NAME_FORM}`)
+    if (!isName(domain)) return problem('bad-request', `the rate limit domain must ${NAME_FORM}`)
     const read = readChecks(request.body)
     if (typeof read === 'string') return problem('bad-request', read)
     const { checks, form, faults } = read
@@ -71,14 +71,14 @@ function readChecks(body: unknown): CheckRequest | string {
   const form = requests !== undefined ? 'gubernator' : Array.isArray(body) ? 'list' : 'single'
   const given = form === 'single' ? [body] : (requests ?? body)
   if (!Array.isArray(given) || given.length === 0 || given.length > CHECKS_MAX)
-    return `the request must contain one check or an array of 1 to ${CHECKS_MAX} checks`
+    return `the request must contain one rate limit check or an array of 1 to ${CHECKS_MAX} checks`
   const checks: LimitCheck[] = []
   const faults = new Map<number, string>()
   for (const [index, one] of given.entries()) {
     const check = form === 'gubernator' ? readGubernatorRequest(one) : readCheck(one)
     if (typeof check !== 'string') checks.push(check)
     else if (form === 'gubernator') faults.set(index, check)
-    else return form === 'single' ? check : `check at index ${index}: ${check}`
+    else return form === 'single' ? check : `rate limit check at index ${index}: ${check}`
   }
   return { form, checks, faults }
 }

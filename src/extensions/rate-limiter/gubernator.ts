@@ -22,18 +22,22 @@ const FLAG_NAMES: ReadonlyMap<unknown, number> = new Map([
  * says how much and how long: what the request itself says of that is passed over.
  */
 export function readGubernatorRequest(body: unknown): LimitCheck | string {
-  if (typeof body !== 'object' || body === null) return 'each Gubernator request must be a JSON object'
+  if (typeof body !== 'object' || body === null)
+    return 'each Gubernator rate limit request must be a JSON object'
   const fields = new Map(Object.entries(body))
   const name = fields.get('name')
   const key = fields.get('uniqueKey') ?? fields.get('unique_key')
   const hits = wholeOf(fields.get('hits') ?? 0)
   const flags = fields.get('behavior') ?? 0
   const behavior = FLAG_NAMES.get(flags) ?? wholeOf(flags)
-  if (!isName(name)) return `name must ${NAME_FORM}`
-  if (!isText(key) || key === '') return 'unique_key must be a string of 1 to 256 characters'
-  if (hits === null) return 'hits must be an integer'
-  if (behavior === null) return `behavior must be a number, or one of ${[...FLAG_NAMES.keys()].join(', ')}`
-  if ((behavior & DRAIN_FLAG) !== 0) return 'the Gubernator behavior DRAIN_OVER_LIMIT is not supported'
+  if (!isName(name)) return `the rate limit name must ${NAME_FORM}`
+  if (!isText(key) || key === '')
+    return 'the Gubernator rate limit field unique_key must be a string of 1 to 256 characters'
+  if (hits === null) return 'the Gubernator rate limit field hits must be an integer'
+  if (behavior === null)
+    return `the Gubernator rate limit field behavior must be a number, or one of ${[...FLAG_NAMES.keys()].join(', ')}`
+  if ((behavior & DRAIN_FLAG) !== 0)
+    return 'the Gubernator rate limit behavior DRAIN_OVER_LIMIT is not supported'
   const isReset = (behavior & RESET_REMAINING) !== 0
   return {
     target: { kind: 'levels', levels: [{ name, key }] },

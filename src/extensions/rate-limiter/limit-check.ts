@@ -96,9 +96,9 @@ export function readCheck(body: unknown): LimitCheck | string {
 function targetOf({ name, key = '', levels, descriptor }: CheckBody): Target | string {
   const named = [name, levels, descriptor].filter((one) => one !== undefined)
   if (named.length !== 1)
-    return 'a rate limit check must have exactly one of the fields name, levels or descriptor'
+    return 'a rate limit check must have exactly one of the fields name, levels or descriptor, which select one limit, several limits, or limits by request attributes'
   if (key !== '' && name === undefined)
-    return 'the field "key" requires the field "name"; with "levels", put the key inside each level'
+    return 'in a rate limit check, the field "key" requires the field "name"; with "levels" (a list of limits), put the key inside each level'
   if (descriptor !== undefined) return { kind: 'descriptor', descriptor }
   const all = levels ?? [{ name: name!, key }]
   return { kind: 'levels', levels: all.map((level) => ({ name: level.name, key: level.key ?? '' })) }
@@ -106,9 +106,9 @@ function targetOf({ name, key = '', levels, descriptor }: CheckBody): Target | s
 
 function actionOf({ action: kind = 'check', for: length, lease }: CheckBody): Action | string {
   if ((kind === 'block') !== (length !== undefined))
-    return 'the action "block" requires a "for" duration, and no other action accepts one'
+    return 'in a rate limit check, the action "block" requires a "for" duration, and no other action accepts one'
   if ((kind === 'release') !== (lease !== undefined))
-    return 'the action "release" requires a "lease", and no other action accepts one'
+    return 'in a rate limit check, the action "release" requires a "lease", and no other action accepts one'
   if (kind === 'block') return { kind, forMs: lengthMs(length)! }
   if (kind === 'release') return { kind, leases: leasesOf(lease!)! }
   return { kind }

@@ -14,9 +14,13 @@ const TOLD: Readonly<Record<keyof LimitCounts, Told>> = {
   shadow: [
     'millrace_limit_shadow_rejected_total',
     'counter',
-    'Checks that a rate limit in shadow mode would have rejected.',
+    'Checks that a rate limit in shadow (dry-run) mode would have rejected.',
   ],
-  keys: ['millrace_limit_keys', 'gauge', 'Keys whose usage the rate limit currently tracks.'],
+  keys: [
+    'millrace_limit_keys',
+    'gauge',
+    'Keys, such as user IDs or IP addresses, whose usage the rate limit currently tracks.',
+  ],
   evicted: [
     'millrace_limit_evicted_total',
     'counter',

@@ -119,7 +119,9 @@ describe('checks against several limits', () => {
 
   it('are charged nothing where one of the limits is not there', () => {
     const { check } = machineWith(rules)
-    expect(check({ levels: [...levels, { name: 'other' }] })).toEqual({ error: 'limit other does not exist' })
+    expect(check({ levels: [...levels, { name: 'other' }] })).toEqual({
+      error: 'rate limit other does not exist',
+    })
     expect(check({ name: 'all', cost: 0 })).toMatchObject({ remaining: 10 })
   })
 })

@@ -379,7 +379,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
 
 function tooMany(ticket: number): Decision {
   const reply = {
-    tooMany: `cannot create the limit: this domain's partition already has the maximum of ${LIMITS_MAX} rate limits; delete unused limits`,
+    tooMany: `cannot create the rate limit: the partition that stores its domain (namespace) already has the maximum of ${LIMITS_MAX} rate limits; delete unused limits`,
   }
   return { events: [], replies: [{ ticket, reply }] }
 }

@@ -86,7 +86,7 @@ describe('limits over HTTP', () => {
     [
       'limits/a',
       { limit: 9, window: '90ms', mode: 'eventual' },
-      'mode must be strict for a limit that refills',
+      'mode must be strict (the leader decides every check) for a limit that refills',
     ],
     [
       'limits/a',
@@ -99,7 +99,7 @@ describe('limits over HTTP', () => {
       'the field "replaces" requires the field "match"',
     ],
     ['limits/watch', { limit: 1, window: '1m' }, 'is reserved for GET /v1/limits/watch'],
-    ['limits/__proto__', { limit: 1, window: '1m' }, 'the limit name must have 1 to 100 letters'],
+    ['limits/__proto__', { limit: 1, window: '1m' }, 'the rate limit name must have 1 to 100 letters'],
     ['limits/a?domain=%20', { limit: 1, window: '1m' }, 'domain must have'],
   ])('that are none are refused with what to do: %s %j', async (path, body, detail) => {
     const answer = await ask('PUT', path, body)
@@ -192,7 +192,7 @@ describe('a check over HTTP', () => {
     expect(body['responses']).toMatchObject([
       { status: 'UNDER_LIMIT', limit: '3', remaining: '1', reset_time: expect.stringMatching(/^\d{13}$/) },
       { status: 'OVER_LIMIT', remaining: '1' },
-      { error: 'limit x does not exist' },
+      { error: 'rate limit x does not exist' },
     ])
   })
 
@@ -221,7 +221,7 @@ describe('a check over HTTP', () => {
       { error: expect.stringContaining('behavior DRAIN_OVER_LIMIT is not supported') },
     ])
     expect((await check({ requests: [7] })).body).toEqual({
-      responses: [{ error: 'each Gubernator request must be a JSON object' }],
+      responses: [{ error: 'each Gubernator rate limit request must be a JSON object' }],
     })
   })
 

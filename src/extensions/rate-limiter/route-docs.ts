@@ -6,7 +6,7 @@ const NAME = { name: 'login' }
 export const DOCS = {
   listLimits: {
     summary: 'List rate limits',
-    description: 'Returns every rate limit in a domain, with its statistics.',
+    description: 'Returns every rate limit in a domain (namespace), with its statistics.',
     example: { response: { limits: [{ ...LOGIN, counts: COUNTS }] } },
   },
   getLimit: {
@@ -18,20 +18,20 @@ export const DOCS = {
   putLimit: {
     summary: 'Create or replace a rate limit',
     description:
-      'Stores a rate limit durably. Omitted fields return to their defaults. Changing the algorithm, `window` or `keys` can reset the recorded usage.',
-    responses: { 200: 'The limit was replaced.', 201: 'The limit was created.' },
+      'Stores a rate limit durably. Omitted fields return to their defaults. Changing the algorithm, `window` or `keys` (the maximum number of tracked keys) can reset the recorded usage.',
+    responses: { 200: 'The rate limit was replaced.', 201: 'The rate limit was created.' },
     example: { parameters: NAME, request: { limit: 3, window: '1m' }, response: LOGIN },
   },
   deleteLimit: {
     summary: 'Delete a rate limit',
     description: 'Deletes a rate limit and its recorded usage.',
-    responses: { 200: 'The limit was deleted. The body holds its definition and final statistics.' },
+    responses: { 200: 'The rate limit was deleted. The body holds its definition and final statistics.' },
     example: { parameters: NAME, response: { ...LOGIN, counts: COUNTS } },
   },
   getTopKeys: {
     summary: 'List the busiest keys of a rate limit',
     description:
-      'Returns the keys with the highest allowed or rejected cost in the last one to two minutes. With many keys, the totals are approximate.',
+      'Returns the keys, such as user IDs, that had the most units allowed or rejected by a rate limit in the last one to two minutes. With many keys, the totals are approximate.',
     example: {
       parameters: NAME,
       response: {
@@ -46,13 +46,14 @@ export const DOCS = {
   },
   watchLimits: {
     summary: 'Stream rate limit statistics',
-    description: 'Sends the cumulative statistics of every limit in a domain once per second.',
+    description:
+      'Sends the cumulative statistics of every rate limit in a domain (namespace) once per second.',
     example: { response: `id: 0\ndata: ${JSON.stringify({ limits: [{ ...NAME, counts: COUNTS }] })}\n\n` },
   },
   checkLimits: {
     summary: 'Check a request against rate limits',
     description:
-      'Consumes quota if the limits allow the request. A single rejected check returns 429; a batch returns 200 with one result per check. Set `action` to refund, penalize, reset or block a key, or to release a lease.',
+      'Consumes quota if the rate limits allow the request. A single rejected check returns 429; a batch returns 200 with one result per check. Set `action` to refund, penalize, reset or block a key, or to release a slot of a concurrency limit.',
     example: {
       request: { ...NAME, key: 'ann' },
       response: { allowed: true, ...NAME, limit: 3, remaining: 2, reset_ms: 20_000, retry_after_ms: 0 },
@@ -61,10 +62,10 @@ export const DOCS = {
   shouldRateLimit: {
     summary: "Check rate limits in Envoy's format",
     description:
-      "Accepts the JSON form of Envoy's `ShouldRateLimit` call, like the `/json` endpoint of Envoy's ratelimit service. Requires the `write` permission on the limit domain.",
+      "Accepts the JSON form of Envoy's `ShouldRateLimit` call, like the `/json` endpoint of Envoy's ratelimit service. Requires the `write` permission on the rate limit domain.",
     responses: {
-      200: 'Every descriptor is within its limits.',
-      429: 'At least one descriptor is over a limit.',
+      200: 'Every Envoy descriptor in the request is within its rate limits.',
+      429: 'At least one Envoy descriptor in the request is over a rate limit.',
     },
     example: {
       request: { domain: 'edge', descriptors: [{ entries: [{ key: 'remote_address', value: '10.0.0.1' }] }] },

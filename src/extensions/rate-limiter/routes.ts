@@ -135,7 +135,7 @@ function top(port: Port, request: HttpRequest): Promise<HttpAnswer> {
 }
 
 function notFound(name: string): HttpAnswer {
-  return problem('not-found', `limit ${name} does not exist`)
+  return problem('not-found', `rate limit ${name} does not exist`)
 }
 
 function statesOf(reply: LimiterReply): readonly LimitState[] {
@@ -156,7 +156,7 @@ async function answered(
   answer: (reply: LimiterReply) => HttpAnswer,
 ): Promise<HttpAnswer> {
   const { domain = 'default' } = request.query
-  if (!isName(domain)) return problem('bad-request', `domain must ${NAME_FORM}`)
+  if (!isName(domain)) return problem('bad-request', `the rate limit domain must ${NAME_FORM}`)
   // Whoever only looks has nothing made.
   if (command.kind !== 'set' && (await port.isUnused())) return answer({ limits: [] })
   const reply = await port.submit(domain, { ...command, domain } as LimiterCommand, request)

@@ -98,16 +98,16 @@ const RULE_FIELDS: Fields<keyof Rule> = {
 
 /** The rule of this name that `body` describes, or what is wrong with it, for whoever wrote it. */
 export function readRule(name: string, body: unknown): Rule | string {
-  if (!isName(name)) return `the limit name must ${NAME_FORM}`
+  if (!isName(name)) return `the rate limit name must ${NAME_FORM}`
   if (name === WATCH)
-    return `the limit name "${WATCH}" is reserved for GET /v1/limits/${WATCH}; choose another name`
+    return `the rate limit name "${WATCH}" is reserved for GET /v1/limits/${WATCH}; choose another name`
   const problem = fieldProblem(body, RULE_FIELDS)
   if (problem !== null) return problem
   const given = body as Partial<Rule>
   if (given.name !== undefined && given.name !== name)
-    return `name in the request body must be omitted or equal the name in the path (${name})`
+    return `the rate limit name in the request body must be omitted or equal the name in the path (${name})`
   if (given.replaces !== undefined && given.match === undefined)
-    return 'the field "replaces" requires the field "match", because it applies only to descriptor checks'
+    return 'in a rate limit, the field "replaces" requires the field "match", because it only overrides other limits that match the same request attributes'
   const amount = given as LimitDefinition
   return limitProblem(given) ?? modeProblem(amount) ?? { name, ...amount }
 }
@@ -116,14 +116,16 @@ export function readRule(name: string, body: unknown): Rule | string {
 function modeProblem(rule: LimitDefinition & Partial<Rule>): string | null {
   const { mode = 'strict', sync, algorithm } = rule
   if (mode === 'strict')
-    return sync === undefined ? null : 'the field "sync" is valid only when mode is leased or eventual'
+    return sync === undefined
+      ? null
+      : 'in a rate limit, the field "sync" is valid only when mode is leased or eventual; it sets how often brokers report usage to the leader'
   if (algorithm === 'concurrency')
-    return 'mode must be strict for a concurrency limit, because only the leader can assign slots'
+    return 'the rate limit mode must be strict for a concurrency limit, because only the leader broker can assign its slots'
   const syncMsMax = Math.floor(fullMsOf(rule) * SYNC_SHARE_MAX)
   if (syncMsMax < SYNC_MS_MIN)
-    return `mode must be strict for a limit that refills in less than 100ms; this limit refills in ${fullMsOf(rule)}ms`
+    return `the rate limit mode must be strict (the leader decides every check) for a limit that refills in less than 100ms; this limit refills in ${fullMsOf(rule)}ms`
   if ((lengthMs(sync) ?? 0) <= syncMsMax) return null
-  return `sync must be at most ${syncMsMax}ms, one tenth of the time that this limit takes to refill`
+  return `sync must be at most ${syncMsMax}ms, one tenth of the time that this rate limit takes to refill; sync sets how often brokers report usage to the leader`
 }
 
 /** The `sync` of a limit in ms: if not said 100, or a tenth of the time in which it comes back where that is less. */

@@ -38,7 +38,7 @@ export const DOMAIN_QUERY: Readonly<Record<string, JsonSchema>> = {
   domain: {
     ...NAMED,
     default: 'default',
-    description: 'The domain (namespace) of the limits. Limit names are unique within a domain.',
+    description: 'The domain (namespace) of the rate limits. Limit names are unique within a domain.',
   },
 }
 
@@ -60,57 +60,65 @@ export const TOP_QUERY: Readonly<Record<string, JsonSchema>> = {
     type: 'string',
     enum: ['used', 'rejected'],
     default: 'used',
-    description: 'Whether to sort keys by allowed cost (`used`) or by rejected cost.',
+    description: "Whether to sort a rate limit's keys by units allowed (`used`) or units rejected.",
   },
 }
 
 export const NAME_PARAMETER: Readonly<Record<string, JsonSchema>> = {
   name: {
     ...NAMED,
-    description: 'The limit name: letters, digits, dots, hyphens and underscores.',
+    description: 'The rate limit name: letters, digits, dots, hyphens and underscores.',
   },
 }
 
 const RULE_MEMBERS: Readonly<Record<string, JsonSchema>> = {
-  name: { ...NAMED, description: 'The limit name. Must equal the name in the path.' },
+  name: { ...NAMED, description: 'The rate limit name. Must equal the name in the path.' },
   algorithm: {
     type: 'string',
     enum: ALGORITHMS,
     description:
-      'The algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`.',
+      'The rate-limiting algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`.',
   },
-  limit: wholeNumber(1, AMOUNT_MAX, 'Units allowed per window, or the number of slots for `concurrency`.'),
+  limit: wholeNumber(
+    1,
+    AMOUNT_MAX,
+    'The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time.',
+  ),
   window: {
     type: 'string',
     pattern: `${LENGTH.source}|^(day|week|month|year)$`,
     description:
-      'A duration such as `10s` or `1m`. `fixed_window` also accepts a calendar `day`, `week`, `month` or `year`.',
+      'The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`.',
   },
-  zone: { ...STRING, description: 'The IANA time zone of a calendar window. Default: `UTC`.' },
+  zone: {
+    ...STRING,
+    description: "The IANA time zone of a rate limit's calendar window, such as `day`. Default: `UTC`.",
+  },
   burst: wholeNumber(
     1,
     AMOUNT_MAX,
-    'The maximum burst. Default: `limit` for `token_bucket`, 1 for `leaky_bucket` and `gcra`.',
+    'The maximum burst that the rate limit allows. Default: the value of `limit` for the `token_bucket` algorithm, 1 for `leaky_bucket` and `gcra`.',
   ),
   parts: wholeNumber(
     2,
     120,
-    'The number of sub-windows in a `sliding_window` or `sliding_counter`. Default: 60.',
+    'The number of sub-windows in a `sliding_window` or `sliding_counter` rate limit. Default: 60.',
   ),
   rounding: {
     type: 'string',
     enum: ['interpolate', 'conservative'],
     description:
-      'How a sliding window counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`.',
+      'How a sliding-window rate limit counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`.',
   },
   lease: {
     ...LENGTH_OF_TIME,
-    description: 'For `concurrency`: the duration after which an unreleased slot is freed.',
+    description:
+      'For a rate limit with the `concurrency` algorithm: the duration after which an unreleased slot is freed.',
   },
   match: {
     ...byName(
       TEXT,
-      'The descriptor attributes that select this limit. `*` is a wildcard, and each distinct value has its own quota.',
+      'The request attributes that a check must have in its `descriptor` field for this rate limit to apply. `*` is a wildcard, and each distinct value has its own quota.',
     ),
     minProperties: 1,
   },
@@ -119,20 +127,21 @@ const RULE_MEMBERS: Readonly<Record<string, JsonSchema>> = {
     items: NAMED,
     minItems: 1,
     maxItems: ENTRIES_MAX,
-    description: 'Other limits to skip when this limit matches a descriptor.',
+    description:
+      'Other rate limits to skip when this one matches the request attributes (`descriptor`) of a check.',
   },
   shares: byName(
     { type: 'number', minimum: 0, maximum: 1 },
-    'For each priority, the fraction of the limit that its checks may use.',
+    'Maps each priority name to the fraction of the rate limit that checks with that `priority` may use.',
   ),
   shadow: {
     ...BOOLEAN,
-    description: 'If true, the limit allows every check and only counts those it would have rejected.',
+    description: 'If true, the rate limit allows every check and only counts those it would have rejected.',
   },
   events: {
     ...NAMED,
     description:
-      'A topic that receives one record per second for each key that was rejected or near the limit.',
+      'A topic that receives one record per second for each key that was rejected or nearly out of quota under this rate limit.',
   },
   on_error: {
     type: 'string',
@@ -143,14 +152,18 @@ const RULE_MEMBERS: Readonly<Record<string, JsonSchema>> = {
     type: 'string',
     enum: MODES,
     description:
-      'The consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`.',
+      "The rate limit's consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`.",
   },
   sync: {
     ...LENGTH_OF_TIME,
     description:
-      'How often brokers report usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter.',
+      'How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter.',
   },
-  keys: wholeNumber(1, 10_000_000, 'The maximum number of keys to track. Default: 100,000.'),
+  keys: wholeNumber(
+    1,
+    10_000_000,
+    'The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000.',
+  ),
 }
 
 /** The body of a PUT. */
@@ -170,26 +183,31 @@ export const LIMIT: JsonSchema = {
 const COUNTS: JsonSchema = {
   ...object(
     {
-      allowed: { ...COUNT, description: 'The number of allowed checks.' },
+      allowed: { ...COUNT, description: 'The number of allowed rate limit checks.' },
       near: {
         ...COUNT,
-        description: 'The number of allowed checks that left less than 20% of the limit remaining.',
+        description: 'The number of allowed checks that left less than 20% of the rate limit remaining.',
       },
-      rejected: { ...COUNT, description: 'The number of rejected checks.' },
+      rejected: { ...COUNT, description: 'The number of rejected rate limit checks.' },
       shadow: {
         ...COUNT,
-        description: 'The number of checks that the limit would have rejected if it were not in shadow mode.',
+        description:
+          'The number of checks that the rate limit would have rejected if it were not in shadow (dry-run) mode.',
       },
-      keys: { ...COUNT, description: 'The number of keys currently tracked.' },
+      keys: {
+        ...COUNT,
+        description: 'The number of keys, such as user IDs, whose usage the rate limit currently tracks.',
+      },
       evicted: {
         ...COUNT,
-        description: 'The number of keys whose usage was discarded because of the key or memory cap.',
+        description:
+          'The number of keys whose usage was discarded because the rate limit reached its key or memory cap.',
       },
     },
     ['allowed', 'near', 'rejected', 'shadow', 'keys', 'evicted'],
   ),
   title: 'LimitCounts',
-  description: 'Statistics of the limit. They restart at 0 after a broker restart or a failover.',
+  description: 'Statistics of the rate limit. They restart at 0 after a broker restart or a failover.',
 }
 
 /** The limit, and what came of its checks. */
@@ -213,18 +231,22 @@ export const TOP: JsonSchema = {
       name: NAMED,
       period_ms: {
         type: 'integer',
-        description: 'The period that the totals cover, in milliseconds: one to two minutes.',
+        description:
+          "The period that the rate limit's per-key totals cover, in milliseconds: one to two minutes.",
       },
       keys: {
         type: 'array',
-        description: 'Up to 400 keys, highest first.',
+        description: 'Up to 400 keys of the rate limit, busiest first.',
         items: {
           title: 'TopKey',
           ...object(
             {
               key: STRING,
-              used: { ...COUNT, description: 'The total cost of allowed checks.' },
-              rejected: { ...COUNT, description: 'The total cost of rejected checks.' },
+              used: { ...COUNT, description: 'The total units that the rate limit allowed for this key.' },
+              rejected: {
+                ...COUNT,
+                description: 'The total units that the rate limit rejected for this key.',
+              },
             },
             ['key', 'used', 'rejected'],
           ),
@@ -240,50 +262,64 @@ export const TOP: JsonSchema = {
 export const WATCHED: JsonSchema = {
   type: 'string',
   contentMediaType: 'text/event-stream',
-  description: 'One server-sent event per second. Its `data` holds `limits`, each with `name` and `counts`.',
+  description:
+    'One server-sent event per second. Its `data` holds `limits`: the `name` and statistics (`counts`) of each rate limit.',
 }
 
 const KEY: JsonSchema = {
   ...TEXT,
-  description: 'What to limit by, such as a user ID or an IP address. Checks without a key share one quota.',
+  description:
+    'What to rate-limit by, such as a user ID or an IP address. Checks without a key share one quota.',
 }
 
 const CHECK: JsonSchema = {
   ...exactObject(
     {
-      name: { ...NAMED, description: 'The name of the limit to check.' },
+      name: { ...NAMED, description: 'The name of the rate limit to check.' },
       key: KEY,
       levels: {
         type: 'array',
         minItems: 1,
         maxItems: 16,
         items: { title: 'CheckLevel', ...exactObject({ name: NAMED, key: KEY }, ['name']) },
-        description: 'Several limits to check atomically: either all are charged or none is.',
+        description: 'Several rate limits to check atomically: either all are charged or none is.',
       },
       descriptor: byName(
         TEXT,
-        'Attributes of the request. The check applies every limit whose `match` they satisfy.',
+        'Attributes of the request, such as user or path. The check applies every rate limit whose `match` field they satisfy.',
       ),
       cost: wholeNumber(
         0,
         AMOUNT_MAX,
-        'The units to consume. 0 reads the quota without using it. Default: 1.',
+        'The units of rate limit quota to consume. 0 reads the quota without using it. Default: 1.',
       ),
-      priority: { ...NAMED, description: 'The priority of the check, as named in the `shares` of a limit.' },
+      priority: {
+        ...NAMED,
+        description:
+          "The priority of the check. A rate limit's `shares` field sets how much of its quota each priority may use.",
+      },
       action: {
         type: 'string',
         enum: ACTIONS,
         description:
-          'The operation to perform on the key. `block` requires `for`, and `release` requires `lease`. Default: `check`.',
+          'The operation to perform on the rate limit key. `block` requires a duration in `for`, and `release` requires the `lease` of a concurrency slot. Default: `check`.',
       },
-      for: { ...LENGTH_OF_TIME, description: 'How long the `block` action rejects the key, such as `10m`.' },
-      lease: { ...STRING, description: 'The lease to release, as returned by an earlier check.' },
+      for: {
+        ...LENGTH_OF_TIME,
+        description:
+          'How long the `block` action makes the rate limit reject every check for the key, such as `10m`.',
+      },
+      lease: {
+        ...STRING,
+        description:
+          'The lease on the concurrency slot to release, as returned by an earlier rate limit check.',
+      },
     },
     [],
   ),
   title: 'Check',
   description:
-    'One rate limit check. Select its limits with exactly one of `name`, `levels` or `descriptor`.',
+    'One rate limit check. Select its limits with exactly one of `name` (one limit), `levels` (several) or `descriptor` (by request attributes).',
 }
 
 /** A number of proto3, which may come as text too. */
@@ -307,7 +343,7 @@ const GUBERNATOR_REQUESTS: JsonSchema = {
       },
     },
   },
-  description: "A batch in the format of Gubernator's GetRateLimits.",
+  description: "A batch of rate limit checks in the format of Gubernator's GetRateLimits.",
 }
 
 /** The body of a request for checks. */
@@ -320,49 +356,59 @@ export const CHECKS: JsonSchema = {
       minItems: 1,
       maxItems: 1000,
       items: CHECK,
-      description: 'A batch of up to 1,000 checks.',
+      description: 'A batch of up to 1,000 rate limit checks.',
     },
     GUBERNATOR_REQUESTS,
   ],
-  description: 'One check, an array of checks, or a Gubernator batch.',
+  description:
+    'One rate limit check, an array of checks, or a batch in the format of the Gubernator rate limiter.',
 }
 
 const RESULT_MEMBERS: Readonly<Record<string, JsonSchema>> = {
   allowed: BOOLEAN,
   name: {
     type: ['string', 'null'],
-    description: 'The most restrictive limit that applied, or null if no limit applied.',
+    description: 'The most restrictive rate limit that applied to the check, or null if no limit applied.',
   },
   limit: { type: ['integer', 'null'] },
-  remaining: { type: ['integer', 'null'], description: 'The units remaining, or null if no limit applied.' },
+  remaining: {
+    type: ['integer', 'null'],
+    description: 'The units of rate limit quota remaining, or null if no limit applied.',
+  },
   reset_ms: {
     type: 'number',
     minimum: 0,
-    description: 'Milliseconds until the remaining quota next increases.',
+    description: 'Milliseconds until the remaining rate limit quota next increases.',
   },
   retry_after_ms: {
     type: ['number', 'null'],
     description:
-      'Milliseconds until the same check can be allowed: 0 if it was allowed, null if it never can be.',
+      'Milliseconds until the same rate limit check can be allowed: 0 if it was allowed, null if it never can be.',
   },
-  rejected_by: { type: 'array', items: NAMED, description: 'The limits that rejected the check.' },
-  lease: { ...STRING, description: 'The lease on a `concurrency` slot. Pass it to the `release` action.' },
+  rejected_by: { type: 'array', items: NAMED, description: 'The rate limits that rejected the check.' },
+  lease: {
+    ...STRING,
+    description:
+      'The lease on a slot of a `concurrency` rate limit. To free the slot, send it in a check with the `release` action.',
+  },
   error: {
     ...STRING,
-    description: 'Why the check could not be evaluated. If `allowed` is present, it comes from `on_error`.',
+    description:
+      "Why the rate limit check could not be evaluated. If `allowed` is present, it is the fallback from the limit's `on_error` setting.",
   },
 }
 
 const RESULT: JsonSchema = {
   ...object(RESULT_MEMBERS, ['allowed']),
   title: 'CheckResult',
-  description: 'The result of a check.',
+  description: 'The result of a rate limit check.',
 }
 
 const LISTED_RESULT: JsonSchema = {
   ...object(RESULT_MEMBERS, []),
   title: 'BatchCheckResult',
-  description: 'The result of one check in a batch. If the limit does not exist, only `error` is present.',
+  description:
+    'The result of one rate limit check in a batch. If the limit does not exist, only `error` is present.',
 }
 
 /** The answer to checks that are allowed, or to several. */
@@ -373,7 +419,7 @@ export const RESULTS: JsonSchema = {
     {
       title: 'BatchCheckResponse',
       ...object({ results: { type: 'array', items: LISTED_RESULT } }, ['results']),
-      description: 'The results of a batch, in request order.',
+      description: 'The results of a batch of rate limit checks, in request order.',
     },
     {
       title: 'GubernatorResponses',
@@ -398,11 +444,11 @@ export const RESULTS: JsonSchema = {
         },
         ['responses'],
       ),
-      description: "The results in the format of Gubernator's GetRateLimits.",
+      description: "The rate limit results in the format of Gubernator's GetRateLimits.",
     },
   ],
   description:
-    'The check was allowed, the action was applied, or the batch was processed. In a batch, read the outcome of each result.',
+    'The rate limit check was allowed, its `action` (such as a refund) was applied, or the batch was processed. In a batch, read the outcome of each result.',
 }
 
 /** The answer to a check that is rejected. */

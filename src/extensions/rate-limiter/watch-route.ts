@@ -30,7 +30,7 @@ export function watchRoute(port: Port): HttpRoute {
 
 async function watch(port: Port, { query, aborted }: HttpRequest): Promise<HttpAnswer> {
   const { domain = 'default' } = query
-  if (!isName(domain)) return problem('bad-request', `domain must ${NAME_FORM}`)
+  if (!isName(domain)) return problem('bad-request', `the rate limit domain must ${NAME_FORM}`)
   if (await port.isUnused())
     return problem('not-found', 'there are no rate limits to watch; create a limit first')
   const first = await port.submit(domain, { kind: 'list', domain, name: null }, null)

@@ -124,7 +124,7 @@ export function readDefinition(
   if (schedule instanceof ScheduleFault) return schedule
   if (definition.depends_on !== undefined && schedule.timetable.kind !== 'manual')
     return new ScheduleFault(
-      'a schedule with depends_on runs after its dependencies, so its pattern must be @manually',
+      'a schedule with depends_on runs after its dependencies, so its pattern must be @manually (no run times of its own)',
     )
   return { id, definition, endMs: schedule.endMs === Number.POSITIVE_INFINITY ? null : schedule.endMs }
 }
@@ -171,22 +171,22 @@ const WORK_MEMBERS = ['overlap', 'priority', 'retry', 'deadline_ms'] as const
 function targetFault(definition: Definition): string | null {
   const { topic, webhook, worker, key, lease_ms: lease } = definition.target
   if ([topic, webhook, worker].filter((one) => one !== undefined).length !== 1)
-    return 'target must have exactly one of topic, webhook and worker'
+    return "a schedule's target must have exactly one of topic, webhook and worker"
   if (webhook !== undefined && lease !== undefined)
-    return 'target.lease_ms requires a topic target; a webhook uses its own retry policy'
+    return 'in a schedule, target.lease_ms requires a topic target; a webhook uses its own retry policy'
   if (worker !== undefined && (key !== undefined || lease !== undefined))
-    return `target.${key === undefined ? 'lease_ms' : 'key'} cannot be used with a worker target`
+    return `in a schedule, target.${key === undefined ? 'lease_ms' : 'key'} cannot be used with a worker target`
   if (isWorked(definition.target)) return null
   const member = WORK_MEMBERS.find((one) => definition[one] !== undefined)
   return member === undefined
     ? null
-    : `${member} requires a target with worker or lease_ms; other runs complete as soon as their record is written`
+    : `the schedule field ${member} requires a target with worker or lease_ms, which makes a client report each run's outcome; other runs complete as soon as their record is written`
 }
 
 function dependenciesFault(id: string, dependencies: Dependencies | undefined): string | null {
   if (dependencies === undefined) return null
   if ((dependencies.all === undefined) === (dependencies.any === undefined))
-    return 'depends_on must have exactly one of all and any'
+    return "a schedule's depends_on must have exactly one of all and any"
   const ids = dependenciesOf(dependencies).map((one) => one.id)
   return new Set(ids).size === ids.length
     ? null

@@ -246,7 +246,7 @@ describe('a schedule', () => {
     rig.put('a', {})
     rig.hasTopic = false
     rig.pass(MINUTE + 10_000)
-    expect(stateOf(rig, 'a').waitsFor).toBe('topic runs does not exist')
+    expect(stateOf(rig, 'a').waitsFor).toBe('target topic runs does not exist')
     rig.hasTopic = true
     rig.pass(1_000)
     expect(rig.newRuns('a')).toEqual(minutes(1, 1))
@@ -259,7 +259,7 @@ describe('a schedule', () => {
     expect(rig.put('a', {})).toEqual({
       kind: 'refused',
       problem: 'no-target',
-      detail: 'schedule a: topic runs does not exist',
+      detail: 'schedule a: target topic runs does not exist',
     })
     expect(rig.events).toEqual([])
   })

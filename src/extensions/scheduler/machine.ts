@@ -436,7 +436,7 @@ export class SchedulerMachine
   ): Decision {
     const { progress } = held
     if (progress.backfill !== null) {
-      const detail = `a backfill up to ${timeText(progress.backfill.endMs)} is already in progress: wait for it to finish`
+      const detail = `a backfill up to ${timeText(progress.backfill.endMs)} is already in progress for this schedule: wait for it to finish`
       return answer(ticket, { kind: 'refused', problem: 'under-way', detail })
     }
     const after = { ...progress, backfill: { nextMs: firstMs, endMs, name: now.uniqueId() } }

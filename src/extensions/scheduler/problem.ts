@@ -5,17 +5,17 @@ import { refusalTexts } from '../../machine/system/refusal-texts.ts'
 
 const REFUSALS = refusalTexts(
   'schedules',
-  'the scheduler is overloaded with runs that are waiting to be written',
+  'the scheduler is overloaded with runs that are waiting to be written to their target topics',
 )
 
 /** The answer for a problem with schedules. */
 export const problem = problemsOf({
   'bad-request': { status: 400, title: 'Invalid request' },
   'not-found': { status: 404, title: 'Schedule not found' },
-  'invalid-target': { status: 409, title: 'Cannot write to the target of the schedule' },
+  'invalid-target': { status: 409, title: 'Cannot write to the target (topic or webhook) of the schedule' },
   'already-running': { status: 409, title: 'A run or backfill of the schedule is already in progress' },
-  'run-lost': { status: 409, title: 'The lease on the run was lost' },
-  'too-many-workers': { status: 503, title: 'Too many workers are waiting for runs' },
+  'run-lost': { status: 409, title: 'The lease on the schedule run was lost' },
+  'too-many-workers': { status: 503, title: 'Too many workers are waiting for schedule runs' },
   'dependency-conflict': { status: 409, title: 'Schedule dependency conflict' },
   'too-many-schedules': { status: 409, title: 'Too many schedules' },
   'not-ready': { status: 503, title: 'The scheduler is temporarily unavailable' },

@@ -40,7 +40,7 @@ export const DOCS = {
   putSchedules: {
     summary: 'Create or replace several schedules',
     description:
-      'Saves up to 200 schedules atomically: if one is invalid, none is saved. Requires the `alter` permission on each schedule and access to its target.',
+      'Saves up to 200 schedules atomically: if one is invalid, none is saved. Requires the `alter` permission on each schedule and access to its target (topic, webhook or worker).',
     example: {
       request: { schedules: [{ id: 'report', ...DEFINITION }] },
       response: { schedules: [SCHEDULE] },
@@ -68,7 +68,8 @@ export const DOCS = {
   },
   previewSchedule: {
     summary: 'List the upcoming runs of a schedule',
-    description: 'Returns the next run times, taking the time zone, exclusions and jitter into account.',
+    description:
+      "Returns a schedule's next run times, taking the time zone, exclusions and jitter into account.",
     example: {
       parameters: { id: 'report', n: 1 },
       response: { runs: [{ run_id: `report@${NEXT}`, scheduled_for: NEXT, due: NEXT }] },
@@ -93,7 +94,8 @@ export const DOCS = {
   },
   triggerSchedule: {
     summary: 'Run a schedule now',
-    description: 'Starts one extra run, even if the schedule is paused. The regular run times do not change.',
+    description:
+      'Starts one extra run of a schedule, even if it is paused. The regular run times do not change.',
     example: {
       parameters: { id: 'report' },
       response: { run_id: 'report@2026-12-24T12:00:00.000Z-7cdJlkZs2mYT6hWbqVnNxg' },
@@ -102,7 +104,7 @@ export const DOCS = {
   backfillSchedule: {
     summary: 'Backfill a schedule',
     description:
-      'Starts one run for each scheduled time in a past range, up to 10,000, even for times that have already run. A schedule can have only one backfill in progress.',
+      'Starts one run of a schedule for each scheduled time in a past range, up to 10,000, even for times that have already run. A schedule can have only one backfill in progress.',
     example: {
       parameters: { id: 'report' },
       request: { start: '2026-01-01T00:00:00Z', end: '2026-01-08T00:00:00Z' },
@@ -110,15 +112,15 @@ export const DOCS = {
     },
   },
   listRuns: {
-    summary: 'List recent runs',
+    summary: 'List recent schedule runs',
     description:
       'Returns the last 10 runs and all unfinished runs of each schedule on which you have the `describe` permission. For older runs, read the `__runs` topic.',
     example: { response: { runs: [COMPLETED_RUN], next: null } },
   },
   takeRun: {
-    summary: 'Lease the next available run',
+    summary: 'Lease the next available schedule run',
     description:
-      'Leases one run to the calling worker, waiting up to `wait_ms` for one to become available. Use the returned token to renew, complete or fail the run before the lease expires.',
+      'Leases one schedule run (a job that is due) to the calling worker process, waiting up to `wait_ms` for one to become available. Use the returned fencing token to renew, complete or fail the run before the lease expires.',
     example: {
       parameters: { worker: 'reports' },
       request: { owner: 'host-1', lease_ms: 30_000, wait_ms: 1_000 },
@@ -126,24 +128,24 @@ export const DOCS = {
     },
   },
   renewRun: {
-    summary: 'Renew the lease on a run',
+    summary: 'Renew the lease on a schedule run',
     description:
-      "Extends the lease by its original duration. Stop working if the response has `stopping: true` or status 409. Requires `read` on the schedule's worker group or target topic, or `write` on the schedule.",
-    responses: { 200: 'The lease was renewed.' },
+      "Extends a worker's lease on a schedule run by its original duration. Stop working if the response has `stopping: true` or status 409. Requires `read` on the schedule's worker group or target topic, or `write` on the schedule.",
+    responses: { 200: 'The lease on the schedule run was renewed.' },
     example: { parameters: { run_id: RUN.run_id }, request: { token: 1 }, response: RUN },
   },
   completeRun: {
-    summary: 'Complete a run',
+    summary: 'Complete a schedule run',
     description:
-      "Marks a leased run as successful. Fails with 409 if the lease was lost. Requires `read` on the schedule's worker group or target topic, or `write` on the schedule.",
-    responses: { 200: 'The run was completed.' },
+      "Marks a leased schedule run as successful. Fails with 409 if the lease was lost. Requires `read` on the schedule's worker group or target topic, or `write` on the schedule.",
+    responses: { 200: 'The schedule run was completed.' },
     example: { parameters: { run_id: RUN.run_id }, request: { token: 1 }, response: COMPLETED_RUN },
   },
   failRun: {
-    summary: 'Report a failed attempt of a run',
+    summary: 'Report a failed attempt of a schedule run',
     description:
-      "Records the error and schedules a retry. If no attempts remain, the run fails permanently. Requires `read` on the schedule's worker group or target topic, or `write` on the schedule.",
-    responses: { 200: 'The failure was recorded. `state` shows whether the run will be retried.' },
+      "Records a worker's failed attempt at a schedule run and schedules a retry. If no attempts remain, the run fails permanently. Requires `read` on the schedule's worker group or target topic, or `write` on the schedule.",
+    responses: { 200: 'The failure was recorded. `state` shows whether the schedule run will be retried.' },
     example: {
       parameters: { run_id: RUN.run_id },
       request: { token: 1, error: 'database timeout' },

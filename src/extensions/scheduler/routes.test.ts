@@ -104,7 +104,7 @@ describe('schedules over HTTP', () => {
     expect(await fill('2023', '2024')).toMatchObject({ status: 400 })
     expect(await fill('2023-01-03T00:00:00Z', '2023-01-02T00:00:00Z')).toMatchObject({
       status: 400,
-      body: { detail: 'the backfill start must be earlier than its end' },
+      body: { detail: 'the schedule backfill start must be earlier than its end' },
     })
     expect((await asked(`${broker.httpUrl}/v1/runs?schedule=nosuch`)).status).toBe(404)
     await ask('PUT', '/past', { ...YEARLY, pattern: '* * * * *' })
@@ -120,7 +120,7 @@ describe('schedules over HTTP', () => {
     const bad = { id: 'page-bad', pattern: '0 0 30 2 *', target: { topic: 'jobs' } }
     expect(await ask('POST', '', { schedules: [...schedules, bad] })).toMatchObject({
       status: 400,
-      body: { detail: expect.stringContaining('page-bad: the pattern would never run') },
+      body: { detail: expect.stringContaining('page-bad: the cron pattern would never run') },
     })
     expect((await ask('GET', '?prefix=page-')).body).toEqual({ schedules: [], next: null })
     expect(await ask('POST', '', { schedules })).toMatchObject({ status: 200 })

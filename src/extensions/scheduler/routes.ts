@@ -211,7 +211,7 @@ async function putAll(schedules: Schedules, request: HttpRequest): Promise<HttpA
 function read(given: readonly GivenSchedule[]): readonly NamedDefinition[] | string {
   const limits = given.reduce((sum, { limit = 0 }) => sum + limit, 0)
   if (limits > LIMITS_MAX)
-    return `the limit fields of the schedules in this request add up to ${limits} runs, but the maximum is ${LIMITS_MAX}; split the request`
+    return `the limit fields (maximum number of runs) of the schedules in this request add up to ${limits} runs, but the maximum is ${LIMITS_MAX}; split the request`
   const zones = new Zones()
   const all = new Map<string, NamedDefinition>()
   for (const { id, state: _, ...definition } of given) {

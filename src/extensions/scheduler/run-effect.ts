@@ -19,10 +19,12 @@ const ROWS = 1_000
 /** The effect of a record, or why there can be none. */
 export function effectTo(topic: string, record: EffectRecord, now: SystemNow): Effect | string {
   if (topic === RUNS_TOPIC || topic === WEBHOOK_CALLS_TOPIC)
-    return `topic ${topic} is internal, so only brokers can write to it`
+    return `target topic ${topic} is internal, so only brokers can write to it`
   const route: PartitionId | string = now.routeOf(topic, record)
   if (typeof route === 'object') return { target: route, records: [record] }
-  return route === 'no-topic' ? `topic ${topic} does not exist` : `topic ${topic} requires a record key`
+  return route === 'no-topic'
+    ? `target topic ${topic} does not exist`
+    : `target topic ${topic} requires a record key`
 }
 
 /** The effect of a run that is over with its record, or why there can be none. */

@@ -82,7 +82,7 @@ describe('a run whose topic is deleted before its record is there', () => {
     rig.pass(MINUTE)
     rig.hasTopic = false
     expect(rig.giveBack()).toEqual(['__runs'])
-    const error = "failed to write the run's record: topic runs does not exist"
+    const error = "failed to write the schedule run's record: target topic runs does not exist"
     expect(rig.history.at(-1)).toMatchObject({ state: 'failed', error, attempt: 1 })
     const listed = rig.ask({ kind: 'runs', schedule: 'a', state: 'failed', after: '', limit: 10 })
     expect(listed).toMatchObject({ runs: [{ run: { id: 'a@2026-12-24T12:01:00.000Z' } }] })
@@ -149,7 +149,7 @@ describe('in a broker', () => {
       await ask('PUT', 'schedules/other', { pattern: '* * * * *', target: { topic: '__runs' } }),
     ).toMatchObject({
       status: 409,
-      detail: 'schedule other: topic __runs is internal, so only brokers can write to it',
+      detail: 'schedule other: target topic __runs is internal, so only brokers can write to it',
     })
   })
 

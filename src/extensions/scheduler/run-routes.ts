@@ -52,8 +52,9 @@ async function backfill(schedules: Schedules, request: HttpRequest): Promise<Htt
   const { start, end } = request.body as { readonly start: string; readonly end: string }
   const [startMs, endMs] = [timeOf(start), timeOf(end)]
   if (startMs === null || endMs === null)
-    return problem('bad-request', `the backfill start and end must ${TIME_FORM}`)
-  if (startMs >= endMs) return problem('bad-request', 'the backfill start must be earlier than its end')
+    return problem('bad-request', `the schedule backfill start and end must ${TIME_FORM}`)
+  if (startMs >= endMs)
+    return problem('bad-request', 'the schedule backfill start must be earlier than its end')
   const shown = await schedules.query({ kind: 'show', id })
   if (isRefused(shown)) return refusedProblem(shown)
   if (shown.kind !== 'schedule') return fault(shown, id)
@@ -65,7 +66,7 @@ async function backfill(schedules: Schedules, request: HttpRequest): Promise<Htt
   if (runs > BACKFILL_MAX)
     return problem(
       'bad-request',
-      `the backfill range contains more than ${BACKFILL_MAX} runs; use a shorter range`,
+      `the backfill range contains more than ${BACKFILL_MAX} runs of the schedule; use a shorter range`,
     )
   if (runs === 0) return jsonAnswer(200, { runs })
   const command = { kind: 'backfill', id, firstMs: firstMs!, endMs: untilMs } as const

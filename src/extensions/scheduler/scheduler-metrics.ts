@@ -11,7 +11,7 @@ const TOLD: Readonly<Record<keyof SchedulerCounts, Told>> = {
   missed: [
     'millrace_schedule_missed_total',
     'counter',
-    'Schedule runs skipped by the misfire policy or the overlap policy.',
+    'Schedule runs skipped because they were late (misfire policy) or the previous run was unfinished (overlap policy).',
   ],
   lateness: [
     'millrace_schedule_lateness_seconds_total',

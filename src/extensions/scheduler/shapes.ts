@@ -32,27 +32,27 @@ const MISFIRE: JsonSchema = {
         type: 'string',
         enum: MISFIRE_POLICIES,
         description:
-          'Which missed runs to catch up on: the latest (`fire_once`), all (`fire_all`), those within `window_ms` (`window`) or none (`skip`). Default: `fire_once`.',
+          'Which missed schedule runs to catch up on: the latest (`fire_once`), all (`fire_all`), those within `window_ms` (`window`) or none (`skip`). Default: `fire_once`.',
       },
       window_ms: {
         type: 'integer',
         minimum: 0,
         maximum: YEAR_MS,
         description:
-          'With the `window` policy, catch up only on runs that are at most this many milliseconds late. Default: one year.',
+          'With the `window` misfire policy, catch up only on missed schedule runs that are at most this many milliseconds late. Default: one year.',
       },
       max: {
         type: 'integer',
         minimum: 1,
         maximum: 10_000,
         description:
-          'The maximum number of missed runs to catch up on. The most recent are chosen. Default: 100.',
+          'The maximum number of missed schedule runs to catch up on. The most recent are chosen. Default: 100.',
       },
     },
     [],
   ),
   title: 'Misfire',
-  description: 'How to handle runs that were missed because no broker was available.',
+  description: 'How to handle schedule runs that were missed because no broker was available.',
 }
 
 const TARGET: JsonSchema = {
@@ -62,26 +62,27 @@ const TARGET: JsonSchema = {
         type: 'string',
         minLength: 1,
         maxLength: 249,
-        description: 'The topic that each run writes a record to.',
+        description: 'The topic that each run of the schedule writes a record to.',
       },
       webhook: {
         type: 'string',
         minLength: 1,
         maxLength: 200,
-        description: 'The name of the webhook that each run sends a record to.',
+        description: 'The name of the webhook that each run of the schedule sends a record to.',
       },
       worker: {
         type: 'string',
         minLength: 1,
         maxLength: 200,
-        description: 'The worker name. Each run is leased to one of the workers that poll under this name.',
+        description:
+          'The name of a group of worker processes. Each run of the schedule is leased to one of the workers that poll under this name.',
       },
       lease_ms: {
         type: 'integer',
         minimum: 1_000,
         maximum: YEAR_MS,
         description:
-          "With `topic`, requires the record's consumer to complete or renew the run within this many milliseconds. Otherwise the run is retried and the record is written again.",
+          'For a schedule that writes to a `topic`: requires the consumer of each record to complete or renew the run within this many milliseconds. Otherwise the run is retried and the record is written again.',
       },
       key: { type: ['string', 'null'], maxLength: TEXT_MAX },
       value: { type: ['string', 'null'], maxLength: TEXT_MAX },
@@ -89,13 +90,14 @@ const TARGET: JsonSchema = {
         type: 'object',
         maxProperties: 100,
         additionalProperties: { type: 'string' },
-        description: 'Record headers, in addition to those that the scheduler adds, such as `run-id`.',
+        description:
+          'Headers for the record that each schedule run writes, in addition to those that the scheduler adds, such as `run-id`.',
       },
     },
     [],
   ),
   title: 'ScheduleTarget',
-  description: 'What each run does. Set exactly one of `topic`, `webhook` and `worker`.',
+  description: 'What each run of the schedule does. Set exactly one of `topic`, `webhook` and `worker`.',
 }
 
 const RETRY: JsonSchema = {
@@ -105,26 +107,28 @@ const RETRY: JsonSchema = {
         type: 'integer',
         minimum: 1,
         maximum: 100,
-        description: 'The maximum number of attempts per run, including the first. Default: 3.',
+        description: 'The maximum number of attempts per schedule run, including the first. Default: 3.',
       },
       delay_ms: {
         type: 'integer',
         minimum: 0,
         maximum: YEAR_MS,
         description:
-          'The delay before the first retry, in milliseconds. It doubles with each retry. Default: 10 seconds.',
+          'The delay before the first retry of a failed schedule run, in milliseconds. It doubles with each retry. Default: 10 seconds.',
       },
       delay_max_ms: {
         type: 'integer',
         minimum: 0,
         maximum: YEAR_MS,
-        description: 'The maximum delay between retries, in milliseconds. Default: 1 hour.',
+        description:
+          'The maximum delay between retries of a failed schedule run, in milliseconds. Default: 1 hour.',
       },
     },
     [],
   ),
   title: 'Retry',
-  description: 'The retry policy for failed runs. Requires a target with `worker` or `lease_ms`.',
+  description:
+    'The retry policy for failed schedule runs. Requires a target with `worker` or `lease_ms`, because only those runs report an outcome.',
 }
 
 const DEPENDED_ON: JsonSchema = {
@@ -139,13 +143,13 @@ const DEPENDED_ON: JsonSchema = {
           type: 'string',
           enum: OUTCOMES,
           description:
-            'The required outcome of the run of that schedule; `completion` accepts success or failure. Default: `success`.',
+            "The outcome that the upstream schedule's run must have before this schedule runs; `completion` accepts success or failure. Default: `success`.",
         },
       },
       ['id'],
     ),
     title: 'Dependency',
-    description: 'A schedule that must run first, and its required outcome.',
+    description: 'A schedule that must run before this one, and its required outcome.',
   },
 }
 
@@ -161,23 +165,24 @@ const DEFINITION = {
     type: 'string',
     maxLength: 1_000,
     description:
-      'A cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`.',
+      'When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`.',
   },
   zone: {
     type: 'string',
-    description: 'The IANA time zone of the pattern, such as `Europe/Berlin`. Default: UTC.',
+    description: "The IANA time zone of the schedule's cron pattern, such as `Europe/Berlin`. Default: UTC.",
   },
   dst: {
     type: 'string',
     enum: DST_MODES,
     description:
-      'How to handle run times that a daylight saving time change skips or repeats. Default: `vixie`.',
+      'How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron).',
   },
   jitter_ms: {
     type: 'integer',
     minimum: 0,
     maximum: YEAR_MS,
-    description: 'Delays each run by a pseudo-random amount of less than this many milliseconds.',
+    description:
+      'Delays each run of the schedule by a pseudo-random amount of less than this many milliseconds.',
   },
   exclude: {
     type: 'array',
@@ -191,20 +196,20 @@ const DEFINITION = {
     type: 'integer',
     minimum: 1,
     maximum: 10_000,
-    description: 'The maximum number of runs, counted from `start`.',
+    description: 'The maximum number of runs of the schedule, counted from its `start` time.',
   },
   misfire: MISFIRE,
   target: TARGET,
   overlap: {
     type: 'string',
     enum: OVERLAP_POLICIES,
-    description: 'What to do if a run is due while the previous run is unfinished. Default: `skip`.',
+    description: 'What to do if a schedule run is due while the previous run is unfinished. Default: `skip`.',
   },
   priority: {
     type: 'integer',
     minimum: 0,
     maximum: 9,
-    description: 'Workers receive runs with a higher priority first. Default: 0.',
+    description: 'Workers receive schedule runs with a higher priority first. Default: 0.',
   },
   retry: RETRY,
   deadline_ms: {
@@ -212,36 +217,46 @@ const DEFINITION = {
     minimum: 1_000,
     maximum: YEAR_MS,
     description:
-      'A run fails if it has not finished this many milliseconds after it became available to workers, including retries.',
+      'A schedule run fails if it has not finished this many milliseconds after it became available to workers, including retries.',
   },
   depends_on: DEPENDENCIES,
-  dead_letter: { type: 'string', description: 'The dead-letter topic for runs that fail permanently.' },
+  dead_letter: {
+    type: 'string',
+    description: 'The dead-letter topic for schedule runs that fail permanently.',
+  },
 } satisfies Readonly<Record<string, JsonSchema>>
 
 /** How far a schedule has come. */
 const STATE: JsonSchema = {
   ...exactObject({
     paused: { type: 'boolean' },
-    next: { ...TIME_OR_NONE, description: 'The scheduled time of the next run, or null if there is none.' },
-    due: { ...TIME_OR_NONE, description: 'When the next run will fire: `next` plus jitter.' },
+    next: {
+      ...TIME_OR_NONE,
+      description: "The scheduled time of the schedule's next run, or null if there is none.",
+    },
+    due: {
+      ...TIME_OR_NONE,
+      description: "When the schedule's next run will fire: its scheduled time (`next`) plus jitter.",
+    },
     last: {
       ...TIME_OR_NONE,
-      description: 'The scheduled time of the most recent run, or null if there was none.',
+      description: "The scheduled time of the schedule's most recent run, or null if there was none.",
     },
-    runs: { ...COUNT, description: 'The number of runs so far.' },
+    runs: { ...COUNT, description: 'The number of times the schedule has run so far.' },
     missed: {
       ...COUNT,
-      description: 'The number of runs skipped by the misfire policy or the overlap policy.',
+      description:
+        'The number of schedule runs skipped because they were late (misfire policy) or the previous run was unfinished (overlap policy).',
     },
     backfill: {
       ...TIME_OR_NONE,
       description:
-        'The next scheduled time that the current backfill will run, or null if no backfill is in progress.',
+        "The next scheduled time that the schedule's current backfill (a run for each time in a past range) will run, or null if no backfill is in progress.",
     },
     blocked_reason: {
       ...TIME_OR_NONE,
       description:
-        'Why a due run cannot fire, such as a deleted target topic. Null if the schedule is not blocked.',
+        'Why a due schedule run cannot fire, such as a deleted target topic. Null if the schedule is not blocked.',
     },
   }),
   title: 'ScheduleState',
@@ -312,10 +327,14 @@ export const SCHEDULES: JsonSchema = {
 
 export const TRIGGERED: JsonSchema = {
   ...exactObject({
-    run_id: { type: 'string', description: 'The run ID. It is also in the `run-id` header of the record.' },
+    run_id: {
+      type: 'string',
+      description:
+        'The ID of the schedule run. It is also in the `run-id` header of the record that the run writes.',
+    },
   }),
   title: 'TriggeredRun',
-  description: 'The run that was triggered.',
+  description: 'The schedule run that was triggered manually.',
 }
 
 export const PREVIEW_QUERY: Readonly<Record<string, JsonSchema>> = {
@@ -324,7 +343,7 @@ export const PREVIEW_QUERY: Readonly<Record<string, JsonSchema>> = {
     minimum: 1,
     maximum: PREVIEW_MAX,
     default: 10,
-    description: 'The number of upcoming runs to return.',
+    description: 'The number of upcoming schedule runs to return.',
   },
 }
 
@@ -337,7 +356,7 @@ export const PREVIEW: JsonSchema = {
         ...exactObject({
           run_id: { type: 'string' },
           scheduled_for: TIME,
-          due: { ...TIME, description: 'When the run will fire: `scheduled_for` plus jitter.' },
+          due: { ...TIME, description: 'When the schedule run will fire: `scheduled_for` plus jitter.' },
         }),
         title: 'NextRun',
         description: 'An upcoming run of a schedule.',
@@ -351,25 +370,29 @@ export const PREVIEW: JsonSchema = {
 /** The past times that a schedule is to run for. */
 export const BACKFILL: JsonSchema = {
   ...exactObject({
-    start: { ...TIME, description: 'The start of the time range, inclusive.' },
-    end: { ...TIME, description: 'The end of the time range, exclusive. A future time is treated as now.' },
+    start: { ...TIME, description: 'The start of the time range to backfill with schedule runs, inclusive.' },
+    end: {
+      ...TIME,
+      description:
+        'The end of the time range to backfill with schedule runs, exclusive. A future time is treated as now.',
+    },
   }),
   title: 'Backfill',
   description: 'The past time range to run a schedule for.',
 }
 
 export const BACKFILLED: JsonSchema = {
-  ...exactObject({ runs: { ...COUNT, description: 'The number of runs in the backfill.' } }),
+  ...exactObject({ runs: { ...COUNT, description: 'The number of schedule runs in the backfill.' } }),
   title: 'BackfillResult',
-  description: 'The backfill was started.',
+  description: 'The backfill was started: the schedule runs once for each of its times in the past range.',
 }
 
 export const RUNS_QUERY: Readonly<Record<string, JsonSchema>> = {
   schedule: { type: 'string', default: '', description: 'Return only the runs of this schedule.' },
-  state: { type: 'string', enum: RUN_STATES, description: 'Return only runs in this state.' },
+  state: { type: 'string', enum: RUN_STATES, description: 'Return only schedule runs in this state.' },
   cursor: CURSOR,
   limit: pageLimit(
-    "The target number of runs per page. A page can be longer, because one schedule's runs are never split.",
+    "The target number of schedule runs per page. A page can be longer, because one schedule's runs are never split.",
   ),
 }
 
@@ -378,19 +401,25 @@ export const RUN: JsonSchema = {
   ...exactObject({
     run_id: { type: 'string' },
     schedule_id: ID,
-    scheduled_for: { ...TIME, description: 'The scheduled time of the run.' },
+    scheduled_for: { ...TIME, description: 'The time for which the schedule run was planned.' },
     fired_at: { ...TIME, description: 'When the scheduler fired the run.' },
     state: { type: 'string', enum: RUN_STATES },
-    ended_at: { ...TIME_OR_NONE, description: 'When the run finished, or null if it is unfinished.' },
-    attempt: { ...COUNT, description: 'The number of attempts started so far.' },
-    owner: { type: 'string', description: 'The worker that holds, or last held, the lease on the run.' },
+    ended_at: {
+      ...TIME_OR_NONE,
+      description: 'When the schedule run finished, or null if it is unfinished.',
+    },
+    attempt: { ...COUNT, description: 'The number of attempts at the schedule run started so far.' },
+    owner: {
+      type: 'string',
+      description: 'The worker that holds, or last held, the lease on the schedule run.',
+    },
     error: {
       type: ['string', 'null'],
-      description: 'The error from the most recent failed attempt, or null.',
+      description: 'The error from the most recent failed attempt at the schedule run, or null.',
     },
     stopping: {
       type: 'boolean',
-      description: 'True if the run is being cancelled and its worker should stop.',
+      description: 'True if the schedule run is being cancelled and its worker should stop.',
     },
   }),
   title: 'Run',
@@ -403,10 +432,10 @@ export const RUNS: JsonSchema = {
     runs: {
       type: 'array',
       items: RUN,
-      description: 'The runs, sorted by schedule name and then newest first.',
+      description: 'The schedule runs, sorted by schedule name and then newest first.',
     },
     next: NEXT_PAGE,
   }),
   title: 'RunPage',
-  description: 'A page of runs.',
+  description: 'A page of schedule runs.',
 }

@@ -28,7 +28,7 @@ export function undelivered({ records }: Effect, known: Known, now: SystemNow): 
   const effect =
     target.topic === undefined ? 'the target topic was deleted' : effectTo(target.topic, record, now)
   if (typeof effect === 'object') return { events: [], effects: [effect] }
-  const error = `failed to write the run's record: ${effect}`
+  const error = `failed to write the schedule run's record: ${effect}`
   if (token !== null) {
     const { state, work: had } = known.book.find(run.id) ?? {}
     if (state !== 'running' || had?.token !== token) return NOTHING

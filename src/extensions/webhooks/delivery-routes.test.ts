@@ -187,7 +187,7 @@ describe('a replay', () => {
     [{ partition: 0, from_offset: 0 }, 'set topic as well as partition'],
     [{ topic: 'orders', from_offset: 0 }, 'require topic and partition'],
     [{ topic: 'orders', partition: 0, from_offset: 5, until_offset: 5 }, 'from_offset must be less than'],
-    [{ messages: ['nosuch'] }, 'no delivery attempt was found for these message IDs: nosuch'],
+    [{ messages: ['nosuch'] }, 'no webhook delivery attempt was found for these message IDs: nosuch'],
   ])('that can not be is refused with what to do: %j', async (body, detail) => {
     await put('wrong')
     expect(await ask('POST', '/wrong/replay', body)).toMatchObject({

@@ -15,28 +15,29 @@ export const TRIAL: JsonSchema = {
       event_type: { type: 'string', minLength: 1, maxLength: 200, default: 'test' },
       body: {
         description:
-          'The record value to send: any JSON value, or a string that is sent unchanged. Default: a sample event.',
+          'The record value to send as the webhook test event: any JSON value, or a string that is sent unchanged. Default: a sample event.',
       },
     },
     [],
   ),
   title: 'WebhookTestRequest',
-  description: 'The test event to send to the receiver.',
+  description: 'The test event to send to the webhook receiver.',
 }
 
 const ANSWERED = {
   status: {
     type: 'integer',
-    description: "The receiver's HTTP status code. Omitted if there was no response.",
+    description: "The webhook receiver's HTTP status code. Omitted if there was no response.",
   },
-  response: { type: 'string', description: "The first 1,024 bytes of the receiver's response body." },
+  response: { type: 'string', description: "The first 1,024 bytes of the webhook receiver's response body." },
   error: {
     type: 'string',
-    description: 'Why there was no response, such as `timeout` or `connection_refused`.',
+    description: 'Why the webhook receiver returned no response, such as `timeout` or `connection_refused`.',
   },
   duration_ms: {
     type: 'number',
-    description: 'The time from the start of the request to the end of the response, in milliseconds.',
+    description:
+      'The time from the start of the webhook request to the end of the response, in milliseconds.',
   },
 } satisfies Readonly<Record<string, JsonSchema>>
 
@@ -45,54 +46,64 @@ export const TRIED: JsonSchema = {
     {
       message: {
         type: 'string',
-        description: 'The message ID of the test event, sent in the `webhook-id` header.',
+        description: 'The message ID of the webhook test event, sent in the `webhook-id` header.',
       },
       state: {
         type: 'string',
         enum: ['delivered', 'failed', 'throttled', 'gone'],
-        description: 'The state that a real delivery attempt would have after this response.',
+        description:
+          'The state that a real webhook delivery attempt would have after the response to this test request.',
       },
       ...ANSWERED,
     },
     ['message', 'state', 'duration_ms'],
   ),
   title: 'WebhookTestResult',
-  description: 'The result of the test request, including any failure at the receiver.',
+  description: 'The result of the webhook test request, including any failure at the receiver.',
 }
 
 export const REPLAY: JsonSchema = {
   ...exactObject(
     {
-      topic: { ...TOPIC, description: 'Replay only records from this topic.' },
-      partition: { ...COUNT, description: 'Replay only records from this partition. Requires `topic`.' },
+      topic: { ...TOPIC, description: 'Replay to the webhook only records from this topic.' },
+      partition: {
+        ...COUNT,
+        description: 'Replay to the webhook only records from this partition. Requires `topic`.',
+      },
       since: {
         ...TIME,
         description:
-          'The start of the time range, inclusive. With `status` or `messages` it applies to attempt times, and otherwise to record timestamps.',
+          'The start of the time range to replay to the webhook, inclusive. If `status` or `messages` is set, it applies to delivery attempt times, and otherwise to record timestamps.',
       },
-      until: { ...TIME, description: 'The end of the time range, exclusive.' },
-      from_offset: { ...COUNT, description: 'The first offset to replay. Requires `topic` and `partition`.' },
+      until: { ...TIME, description: 'The end of the time range to replay to the webhook, exclusive.' },
+      from_offset: {
+        ...COUNT,
+        description: 'The first offset to replay to the webhook. Requires `topic` and `partition`.',
+      },
       until_offset: {
         ...COUNT,
-        description: 'The offset at which the replay stops, exclusive. Requires `topic` and `partition`.',
+        description:
+          'The offset at which the webhook replay stops, exclusive. Requires `topic` and `partition`.',
       },
       status: {
         type: 'string',
         enum: ['failed'],
-        description: 'Replay only records that were dead-lettered, or whose latest attempt failed.',
+        description:
+          'Replay to the webhook only records that were dead-lettered, or whose latest delivery attempt failed.',
       },
       messages: {
         type: 'array',
         minItems: 1,
         maxItems: 1_000,
         items: { type: 'string', minLength: 1, maxLength: 255 },
-        description: 'Replay only these message IDs, as shown in the list of attempts.',
+        description: "Replay only these message IDs, as shown in the webhook's list of delivery attempts.",
       },
     },
     [],
   ),
   title: 'WebhookReplay',
-  description: 'Selects the records to deliver again. Replayed records keep their message IDs.',
+  description:
+    'Selects the records to deliver to the webhook again. Replayed records keep their message IDs.',
 }
 
 export const REPLAYED: JsonSchema = {
@@ -104,17 +115,25 @@ export const REPLAYED: JsonSchema = {
     },
   }),
   title: 'WebhookReplayResult',
-  description: 'The replay was accepted. Its records are delivered in the background.',
+  description: 'The webhook replay was accepted. Its records are delivered in the background.',
 }
 
 export const ATTEMPTS_QUERY: Readonly<Record<string, JsonSchema>> = {
   state: {
     type: 'string',
     enum: [...ATTEMPT_STATES, ...OTHER_EVENTS],
-    description: 'Return only attempts in this state, or only events of this type.',
+    description:
+      'Return only webhook delivery attempts in this state, or only other webhook events of this type, such as `disabled`.',
   },
-  message: { type: 'string', maxLength: 255, description: 'Return only attempts for this message ID.' },
-  since: { ...TIME, description: 'Return only attempts at or after this RFC 3339 timestamp.' },
+  message: {
+    type: 'string',
+    maxLength: 255,
+    description: 'Return only webhook delivery attempts for this message ID.',
+  },
+  since: {
+    ...TIME,
+    description: 'Return only webhook delivery attempts at or after this RFC 3339 timestamp.',
+  },
   cursor: {
     type: 'string',
     pattern: '^\\d{0,16}$',
@@ -126,7 +145,7 @@ export const ATTEMPTS_QUERY: Readonly<Record<string, JsonSchema>> = {
     minimum: 1,
     maximum: 1_000,
     default: 100,
-    description: 'The maximum number of attempts per page.',
+    description: 'The maximum number of webhook delivery attempts per page.',
   },
 }
 
@@ -137,7 +156,7 @@ const ATTEMPT: JsonSchema = {
         type: 'string',
         enum: ['attempt', ...OTHER_EVENTS],
         description:
-          'The event type. `attempt`: a delivery attempt. `missed`: records were deleted before they were delivered. `breaker`: the circuit breaker opened or closed. `disabled`: the webhook was disabled.',
+          "The type of event in the webhook's history. `attempt`: a delivery attempt. `missed`: records were deleted before they were delivered. `breaker`: the circuit breaker opened or closed. `disabled`: the webhook was disabled.",
       },
       webhook: ID,
       message: {
@@ -148,24 +167,28 @@ const ATTEMPT: JsonSchema = {
       topic: TOPIC,
       partition: COUNT,
       offset: COUNT,
-      attempt: { ...COUNT, description: 'The attempt number, starting at 1.' },
+      attempt: { ...COUNT, description: 'The number of this webhook delivery attempt, starting at 1.' },
       state: {
         type: 'string',
         enum: [...ATTEMPT_STATES, 'opened', 'closed'],
         description:
-          'The result: `delivered`, `failed` (will be retried), `throttled` (postponed), `gone` (410 response) or `dead` (dead-lettered). Circuit breaker events use `opened` and `closed`.',
+          'The result of the webhook delivery attempt: `delivered`, `failed` (will be retried), `throttled` (postponed), `gone` (410 response) or `dead` (dead-lettered). Circuit breaker events use `opened` and `closed`.',
       },
       ...ANSWERED,
-      at: { ...TIME, description: 'When the attempt started or the event occurred.' },
-      next: { ...TIME_OR_NONE, description: 'When the next attempt is due, or null if none is scheduled.' },
+      at: { ...TIME, description: 'When the webhook delivery attempt started or the other event occurred.' },
+      next: {
+        ...TIME_OR_NONE,
+        description: 'When the next webhook delivery attempt is due, or null if none is scheduled.',
+      },
       count: {
         ...COUNT,
-        description: 'For a `missed` event, the number of records that were deleted before delivery.',
+        description:
+          'For a `missed` event, the number of records that were deleted from their topic before the webhook delivered them.',
       },
       reason: {
         type: 'string',
         description:
-          'For a `disabled` event, the cause: `gone` (410 response) or `failing` (requests failed for too long).',
+          'For a `disabled` event, why the webhook was disabled: `gone` (410 response) or `failing` (requests failed for too long).',
       },
     },
     ['type', 'webhook', 'at'],
@@ -176,13 +199,17 @@ const ATTEMPT: JsonSchema = {
 
 export const ATTEMPTS: JsonSchema = {
   ...exactObject({
-    attempts: { type: 'array', items: ATTEMPT, description: 'The attempts and events, newest first.' },
+    attempts: {
+      type: 'array',
+      items: ATTEMPT,
+      description: "The webhook's delivery attempts and other events, newest first.",
+    },
     next: {
       ...NEXT_PAGE,
       description:
-        'The `cursor` for the next page, or null on the last page. If few attempts match, a page can be empty even though more pages follow.',
+        'The `cursor` for the next page, or null on the last page. If few webhook delivery attempts match, a page can be empty even though more pages follow.',
     },
   }),
   title: 'AttemptPage',
-  description: 'A page of delivery attempts.',
+  description: 'A page of webhook delivery attempts.',
 }

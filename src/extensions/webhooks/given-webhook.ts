@@ -65,11 +65,12 @@ function topicsProblem(definition: Definition): string | null {
     if (name.startsWith(INTERNAL))
       return `a webhook cannot use topic ${name}: names that start with __ are reserved for internal topics`
   }
-  if (new Set(topics).size < topics.length) return 'topics lists the same topic more than once'
+  if (new Set(topics).size < topics.length)
+    return 'the webhook field topics lists the same topic more than once'
   for (const topic of topics) {
     const letter = letterTopic(definition, topic)
     if (!TOPIC.test(letter))
-      return `the default dead-letter topic name ${letter} is longer than 249 characters: set dead_letter to a shorter name`
+      return `the default dead-letter topic name ${letter} is longer than 249 characters: set the webhook field dead_letter to a shorter name`
     if (topics.includes(letter))
       return `the dead-letter topic ${letter} is also a source topic of this webhook: set dead_letter to a different topic`
   }
@@ -82,7 +83,7 @@ function signingProblem(mode: Mode, secret: string | null, former: Webhook | nul
   const known = former?.secrets[0]?.secret
   const isUnfit = mode !== 'raw' && known !== undefined && secretProblem(known, mode) !== null
   return isUnfit
-    ? `the webhook's current secret is not valid for mode ${mode}: set a new secret in the same request`
+    ? `the webhook's current signing secret is not valid for mode ${mode}: set a new secret in the same request`
     : null
 }
 
@@ -95,6 +96,6 @@ export function rateProblem({ rate_limit: rate }: Definition): string | null {
 
 function handshakeProblem({ handshake, mode = 'standard' }: Definition): string | null {
   return handshake === true && !mode.startsWith('cloudevents')
-    ? `handshake requires mode cloudevents_binary or cloudevents_structured; got mode ${mode}`
+    ? `the webhook option handshake requires mode cloudevents_binary or cloudevents_structured; got mode ${mode}`
     : null
 }

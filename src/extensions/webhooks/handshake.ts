@@ -41,7 +41,7 @@ export async function shakeHands(definition: Definition, sender: HttpSender): Pr
     return `the CloudEvents handshake (OPTIONS request) to the webhook URL failed: ${answer.fault}`
   const allowed = answer.headers['webhook-allowed-origin']?.trim()
   if (answer.status >= 300 || (allowed !== '*' && allowed?.toLowerCase() !== origin.toLowerCase()))
-    return `the receiver does not accept events from origin ${origin}: it responded to the OPTIONS handshake with status ${answer.status} and ${
+    return `the webhook receiver does not accept events from origin ${origin}: it responded to the OPTIONS handshake with status ${answer.status} and ${
       allowed === undefined ? 'no WebHook-Allowed-Origin header' : `WebHook-Allowed-Origin: ${allowed}`
     }`
   const most = /^\d{1,9}$/.exec(answer.headers['webhook-allowed-rate']?.trim() ?? '')?.[0]

@@ -12,9 +12,9 @@ const REFUSALS = refusalTexts(
 const KINDS = {
   'bad-request': { status: 400, title: 'Invalid request' },
   'not-found': { status: 404, title: 'Webhook not found' },
-  'handshake-rejected': { status: 409, title: 'CloudEvents handshake rejected' },
+  'handshake-rejected': { status: 409, title: 'CloudEvents handshake rejected by the webhook receiver' },
   'too-many-webhooks': { status: 409, title: 'Too many webhooks' },
-  'too-many-replays': { status: 409, title: 'Too many replays in progress' },
+  'too-many-replays': { status: 409, title: 'Too many webhook replays in progress' },
   'precondition-failed': { status: 412, title: 'Precondition failed' },
   'not-ready': { status: 503, title: 'Webhook service unavailable' },
 } as const
@@ -68,7 +68,7 @@ export function faultIn(reply: WebhookReply | Refused): Fault {
       return {
         fault: 'too-many-replays',
         detail:
-          'a webhook can have at most 1000 partition replays in progress: wait for earlier replays to finish, or replay fewer partitions',
+          'a webhook can have at most 1000 partition replays (redeliveries of past records) in progress: wait for earlier replays to finish, or replay fewer partitions',
       }
     default:
       return { fault: 'not-found', detail: 'no webhook with this name exists' }

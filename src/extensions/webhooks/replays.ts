@@ -62,23 +62,26 @@ function faultOf(
   if (since !== undefined && sinceMs === null) return `since must ${TIME_FORM}; got '${since}'`
   if (until !== undefined && untilMs === null) return `until must ${TIME_FORM}; got '${until}'`
   if (sinceMs !== null && untilMs !== null && untilMs <= sinceMs)
-    return "the replay's since time must be before its until time"
+    return "the webhook replay's since time must be before its until time"
   if (partition !== undefined && topic === undefined)
-    return 'to replay one partition, set topic as well as partition'
+    return 'to replay one partition to a webhook, set topic as well as partition'
   if (isByAttempts(request))
-    return isByOffset ? 'from_offset and until_offset cannot be combined with status or messages' : null
+    return isByOffset
+      ? 'in a webhook replay, from_offset and until_offset cannot be combined with status or messages'
+      : null
   if (since === undefined && fromOffset === undefined)
-    return 'specify which records to replay: set since, from_offset, status or messages'
+    return 'specify which records to replay to the webhook: set since, from_offset, status or messages'
   if (topic !== undefined && !topics.includes(topic))
     return `the webhook does not subscribe to topic ${topic}; its topics are ${topics.join(', ')}`
   if (!isByOffset) return null
-  if (partition === undefined) return 'from_offset and until_offset require topic and partition'
+  if (partition === undefined)
+    return 'in a webhook replay, from_offset and until_offset require topic and partition'
   if (since !== undefined && fromOffset !== undefined)
-    return 'set either since or from_offset as the start of the replay, not both'
+    return 'set either since or from_offset as the start of the webhook replay, not both'
   if (until !== undefined && untilOffset !== undefined)
-    return 'set either until or until_offset as the end of the replay, not both'
+    return 'set either until or until_offset as the end of the webhook replay, not both'
   const isEmpty = fromOffset !== undefined && untilOffset !== undefined && untilOffset <= fromOffset
-  return isEmpty ? 'from_offset must be less than until_offset' : null
+  return isEmpty ? 'in a webhook replay, from_offset must be less than until_offset' : null
 }
 
 /** The part of each partition that was asked for, as far as the webhook has come there. */
@@ -169,14 +172,16 @@ async function triedRecords(asked: Asked, id: string, log: AttemptLog): Promise<
   if (rest === undefined) return notReady()
   if (count > RECORDS_MAX)
     return malformed(
-      `more than ${RECORDS_MAX} failed records match this replay: narrow the time range with since and until`,
+      `more than ${RECORDS_MAX} failed records match this webhook replay: narrow the time range with since and until`,
     )
   if (left?.size === 0) return tried
   if (rest !== null)
-    return malformed('too many delivery attempts to search for this replay: set since to a later time')
+    return malformed(
+      'too many delivery attempts to search for this webhook replay: set since to a later time',
+    )
   if (left !== null)
     return malformed(
-      `no delivery attempt was found for these message IDs: ${[...left].slice(0, 10).join(', ')}`,
+      `no webhook delivery attempt was found for these message IDs: ${[...left].slice(0, 10).join(', ')}`,
     )
   return tried
 }

@@ -73,13 +73,14 @@ export const DOCS = {
       'Delivers the records of the given topics to a URL, at least once. Replacing a webhook keeps its position in each topic, and keeps its secret unless you send a new one. You also need the `read` permission on the topics, and `write` on the `dead_letter` topic if you set one.',
     responses: {
       200: 'The webhook was replaced.',
-      201: 'The webhook was created. Save `secret`, because it is not returned again.',
+      201: 'The webhook was created. Save its signing secret (`secret`), because it is not returned again.',
     },
     example: { parameters, request: DEFINITION, response: CREATED },
   },
   deleteWebhook: {
     summary: 'Delete a webhook',
-    description: 'Stops delivery and discards pending retries. The source and dead-letter topics are kept.',
+    description:
+      "Stops the webhook's deliveries and discards its pending retries. The source and dead-letter topics are kept.",
     responses: { 200: 'The webhook was deleted. The body shows its last state.' },
     example: { parameters, response: WEBHOOK },
   },
@@ -102,8 +103,10 @@ export const DOCS = {
   rotateWebhookSecret: {
     summary: 'Rotate the signing secret of a webhook',
     description:
-      'Sets a new signing secret. During the grace period, requests carry signatures from both the new and the previous secrets, so that receivers can switch without downtime.',
-    responses: { 200: 'The secret was rotated. Save `secret`, because it is not returned again.' },
+      'Sets a new signing secret for a webhook. During the grace period, requests carry signatures from both the new and the previous secrets, so that receivers can switch without downtime.',
+    responses: {
+      200: "The webhook's signing secret was rotated. Save `secret`, because it is not returned again.",
+    },
     example: {
       parameters,
       request: { grace_ms: 3_600_000 },
@@ -115,9 +118,9 @@ export const DOCS = {
     },
   },
   testWebhook: {
-    summary: 'Send a test event',
+    summary: 'Send a test event to a webhook',
     description:
-      "Sends one signed request to the receiver and returns its response, even if the webhook is paused. The request is not retried or logged as an attempt, and it does not affect the webhook's state.",
+      "Sends one signed test request to the webhook's receiver and returns its response, even if the webhook is paused. The request is not retried or logged as a delivery attempt, and it does not affect the webhook's state.",
     example: {
       parameters,
       request: { event_type: 'order.paid', body: { type: 'order.paid', data: { order: 17 } } },
@@ -133,13 +136,13 @@ export const DOCS = {
   replayWebhook: {
     summary: 'Replay records to a webhook',
     description:
-      'Delivers records again with their original message IDs. Select them by time, offset range, failure status or message ID. Only records that are still in their source topic can be replayed.',
+      'Delivers records to a webhook again with their original message IDs. Select them by time, offset range, failure status or message ID. Only records that are still in their source topic can be replayed.',
     example: { parameters, request: { status: 'failed' }, response: { offsets: 17 } },
   },
   listWebhookAttempts: {
-    summary: 'List delivery attempts',
+    summary: 'List webhook delivery attempts',
     description:
-      'Returns the delivery attempts of a webhook, newest first. The list also includes events for the circuit breaker, missed records and automatic disabling.',
+      'Returns the delivery attempts of a webhook, newest first. The list also includes events for the circuit breaker, records deleted before delivery, and automatic disabling.',
     example: { parameters, response: { attempts: [ATTEMPT], next: null } },
   },
 } satisfies Readonly<Record<string, RouteDocs>>

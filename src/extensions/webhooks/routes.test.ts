@@ -73,7 +73,7 @@ describe('webhooks over HTTP', () => {
     expect(again).toMatchObject({ status: 200, etag: made.etag })
     expect(await ask('PUT', '/tls', shop({ tls: { certificate: RECEIVER_CERTIFICATE } }))).toMatchObject({
       status: 400,
-      body: { detail: 'tls.key is missing: tls.certificate requires its private key' },
+      body: { detail: "the webhook's tls.key is missing: tls.certificate requires its private key" },
     })
   })
 
@@ -147,7 +147,7 @@ describe('webhooks over HTTP', () => {
     [{ topics: ['no/topic'] }, "invalid topic name 'no/topic'"],
     [{ topics: ['orders', 'orders'] }, 'the same topic more than once'],
     [{ topics: ['orders', 'orders.dlq'] }, 'the dead-letter topic orders.dlq is also a source topic'],
-    [{ topics: ['x'.repeat(248)] }, 'set dead_letter to a shorter name'],
+    [{ topics: ['x'.repeat(248)] }, 'set the webhook field dead_letter to a shorter name'],
     [{ dead_letter: 'orders' }, 'set dead_letter to a different topic'],
     [{ secret: 'short' }, 'invalid webhook secret: use whsec_'],
     [{ headers: { Host: 'inside' } }, 'header Host is reserved'],

@@ -26,30 +26,41 @@ export const ID_PARAMETER: Readonly<Record<string, JsonSchema>> = { id: ID }
 const RATE: JsonSchema = {
   ...exactObject(
     {
-      limit: { type: 'integer', minimum: 1, description: 'The maximum number of requests per window.' },
-      window: { type: 'string', description: 'The window duration, such as `1s` or `1m`.' },
+      limit: {
+        type: 'integer',
+        minimum: 1,
+        description: 'The maximum number of webhook requests per rate limit window.',
+      },
+      window: {
+        type: 'string',
+        description: "The duration of the webhook's rate limit window, such as `1s` or `1m`.",
+      },
       algorithm: {
         type: 'string',
         enum: ALGORITHMS.filter((name) => name !== 'concurrency'),
-        description: 'The rate-limiting algorithm. Default: `token_bucket`.',
+        description: 'The rate-limiting algorithm for webhook requests. Default: `token_bucket`.',
       },
       burst: {
         type: 'integer',
         minimum: 1,
-        description: 'The maximum number of requests sent in one burst.',
+        description: 'The maximum number of webhook requests sent in one burst.',
       },
-      zone: { type: 'string', description: 'The time zone for a calendar window such as `day`.' },
-      parts: { type: 'integer', description: 'The number of sub-windows that `sliding_counter` uses.' },
+      zone: { type: 'string', description: 'The time zone for a calendar rate limit window such as `day`.' },
+      parts: {
+        type: 'integer',
+        description: 'The number of sub-windows that the `sliding_counter` rate-limiting algorithm uses.',
+      },
       rounding: {
         type: 'string',
-        description: 'How `sliding_counter` counts its oldest sub-window: `interpolate` or `conservative`.',
+        description:
+          'How the `sliding_counter` rate-limiting algorithm counts its oldest sub-window: `interpolate` or `conservative`.',
       },
     },
     ['limit', 'window'],
   ),
   title: 'WebhookRateLimit',
   description:
-    'Limits the rate of requests to the receiver. Waiting for the limit does not count as an attempt.',
+    'Limits the rate of requests to the webhook receiver. Waiting for the limit does not count as a delivery attempt.',
 }
 
 const TLS: JsonSchema = {
@@ -58,25 +69,25 @@ const TLS: JsonSchema = {
       certificate: {
         type: 'string',
         maxLength: PEM_MAX,
-        description: 'The client certificate for mutual TLS, in PEM format.',
+        description: 'The client certificate for mutual TLS with the webhook receiver, in PEM format.',
       },
       key: {
         type: 'string',
         maxLength: PEM_MAX,
         description:
-          'The private key of the client certificate, in PEM format. It is never returned. If you omit it in an update and the certificate is unchanged, the stored key is kept.',
+          "The private key of the webhook's client certificate, in PEM format. It is never returned. If you omit it in an update and the certificate is unchanged, the stored key is kept.",
       },
       ca: {
         type: 'string',
         maxLength: PEM_MAX,
         description:
-          "The CA certificates that verify the receiver's certificate, in PEM format. They replace the default trusted CAs.",
+          "The CA certificates that verify the webhook receiver's certificate, in PEM format. They replace the default trusted CAs.",
       },
     },
     [],
   ),
   title: 'WebhookTls',
-  description: 'TLS settings for a receiver that requires a client certificate or uses a private CA.',
+  description: 'TLS settings for a webhook receiver that requires a client certificate or uses a private CA.',
 }
 
 const DEFINITION = {
@@ -84,7 +95,7 @@ const DEFINITION = {
     type: 'string',
     minLength: 1,
     maxLength: 2_000,
-    description: 'The receiver URL. Each record is sent to it in a POST request.',
+    description: 'The URL of the webhook receiver. Each record is sent to it in a POST request.',
   },
   topics: {
     type: 'array',
@@ -92,7 +103,7 @@ const DEFINITION = {
     maxItems: 100,
     items: TOPIC,
     description:
-      'The topics to deliver records from. If a topic does not exist yet, delivery starts when it is created.',
+      'The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created.',
   },
   description: { type: 'string', maxLength: 1_000 },
   starts_at: {
@@ -105,19 +116,20 @@ const DEFINITION = {
   mode: {
     type: 'string',
     enum: MODES,
-    description: 'The request format and signature scheme. Default: `standard` (Standard Webhooks).',
+    description:
+      "The webhook's request format and signature scheme. Default: `standard` (Standard Webhooks).",
   },
   body: {
     type: 'string',
     enum: ['as_is', 'envelope'],
     description:
-      'The request body: `as_is` sends the record value unchanged, and `envelope` wraps it in a JSON object. Default: `as_is`.',
+      'The webhook request body: `as_is` sends the record value unchanged, and `envelope` wraps it in a JSON object. Default: `as_is`.',
   },
   headers: {
     type: 'object',
     maxProperties: 50,
     additionalProperties: { type: 'string' },
-    description: 'Extra HTTP headers to send with every request.',
+    description: 'Extra HTTP headers to send with every webhook request.',
   },
   handshake: {
     type: 'boolean',
@@ -128,13 +140,13 @@ const DEFINITION = {
     type: 'string',
     enum: ORDERINGS,
     description:
-      'The delivery order. With `key` or `partition`, a record is sent only after the previous record of the same key or partition was delivered or dead-lettered. Default: `none`.',
+      "The webhook's delivery order. With `key` or `partition`, a record is sent only after the previous record of the same key or partition was delivered or dead-lettered. Default: `none`.",
   },
   concurrency: {
     type: 'integer',
     minimum: 1,
     maximum: 1_000,
-    description: 'The maximum number of concurrent requests. Default: 10.',
+    description: 'The maximum number of concurrent requests to the webhook receiver. Default: 10.',
   },
   rate_limit: RATE,
   timeout_ms: {
@@ -142,31 +154,32 @@ const DEFINITION = {
     minimum: 100,
     maximum: TIMEOUT_MS_MAX,
     description:
-      'The timeout for each request, including the response, in milliseconds. Default: 15 seconds.',
+      'The timeout for each webhook request, including the response, in milliseconds. Default: 15 seconds.',
   },
   retry: RETRY,
   breaker: {
     ...BREAKER,
     type: ['object', 'null'],
-    description: 'Circuit breaker settings. Set to null to turn the circuit breaker off.',
+    description:
+      'Settings for the circuit breaker, which stops requests to a failing webhook receiver. Set to null to turn the circuit breaker off.',
   },
   max_parked: {
     type: 'integer',
     minimum: 1,
     maximum: 100_000,
     description:
-      'The maximum number of parked records. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000.',
+      'The maximum number of records that the webhook may park. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000.',
   },
   when_parked_full: {
     type: 'string',
     enum: PARKED_POLICIES,
     description:
-      'What happens when `max_parked` is reached: `wait` stops reading new records, and `dead_letter` dead-letters the failing key or partition with the most parked records. Default: `wait`.',
+      'What happens when a webhook has `max_parked` records waiting for a retry or behind one: `wait` stops reading new records, and `dead_letter` dead-letters the failing key or partition with the most such records. Default: `wait`.',
   },
   dead_letter: {
     ...TOPIC,
     description:
-      'The topic for records whose last attempt failed. Default: the source topic name followed by `.dlq`.',
+      'The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`.',
   },
   disable_after_ms: {
     type: ['integer', 'null'],
@@ -190,20 +203,24 @@ const SECRETS: JsonSchema = {
   items: {
     ...exactObject(
       {
-        ends_with: { type: 'string', description: 'The last four characters of the secret.' },
-        until: { ...TIME_OR_NONE, description: 'When the secret expires, or null for the current secret.' },
+        ends_with: { type: 'string', description: 'The last four characters of the webhook signing secret.' },
+        until: {
+          ...TIME_OR_NONE,
+          description:
+            'When this webhook signing secret expires after a rotation, or null for the current secret.',
+        },
         public_key: {
           type: 'string',
           description:
-            'The public key (`whpk_...`) that verifies signatures from an Ed25519 secret (`whsk_...`). Omitted in list and batch responses.',
+            'The public key (`whpk_...`) that verifies webhook signatures from an Ed25519 secret (`whsk_...`). Omitted in list and batch responses.',
         },
       },
       ['ends_with', 'until'],
     ),
     title: 'WebhookSecret',
-    description: 'A secret that signs deliveries.',
+    description: 'A secret that signs webhook deliveries.',
   },
-  description: 'The signing secrets, newest first.',
+  description: "The webhook's signing secrets, newest first.",
 }
 
 /** How a webhook does. */
@@ -214,7 +231,7 @@ const STATE: JsonSchema = {
       type: ['string', 'null'],
       enum: ['paused', 'gone', 'failing', null],
       description:
-        'Why delivery has stopped: `paused` by a user, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active.',
+        'Why webhook delivery has stopped: `paused` by a user, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active.',
     },
     since: {
       ...TIME_OR_NONE,
@@ -222,37 +239,41 @@ const STATE: JsonSchema = {
     },
     failing_since: {
       ...TIME_OR_NONE,
-      description: 'When the current run of failed requests began, or null if the receiver is healthy.',
+      description:
+        'When the current streak of failed webhook requests began, or null if the receiver is healthy.',
     },
     missing_topics: {
       type: 'array',
       items: TOPIC,
       description:
-        'Subscribed topics that do not exist yet. Once created, they are delivered from their first record.',
+        'Topics that the webhook subscribes to but that do not exist yet. Once created, they are delivered from their first record.',
     },
     lag: {
       type: ['integer', 'null'],
       description:
-        'The number of records in the subscribed topics that the webhook has not read yet, as of about two seconds ago. Null unless you get a single webhook.',
+        'The number of records in the subscribed topics that the webhook has not read yet, as of about two seconds ago. Null except in the response to `getWebhook`.',
     },
     breaker: { type: ['string', 'null'], enum: ['closed', 'open', 'half_open', null] },
-    in_flight: { ...COUNT, description: 'The number of requests in flight.' },
+    in_flight: { ...COUNT, description: 'The number of webhook requests in flight.' },
     waiting: {
       ...COUNT,
-      description: 'The number of records that were read and are waiting to be sent or retried.',
+      description:
+        'The number of records that the webhook has read and that are waiting to be sent or retried.',
     },
     delivered: {
       ...COUNT,
-      description: "The number of records delivered since the webhook's leader last changed or restarted.",
+      description:
+        'The number of records that the webhook delivered since the last failover or restart of the broker that runs it.',
     },
     failed: {
       ...COUNT,
-      description: "The number of failed attempts since the webhook's leader last changed or restarted.",
+      description:
+        'The number of failed delivery attempts since the last failover or restart of the broker that runs the webhook.',
     },
     dead: {
       ...COUNT,
       description:
-        "The number of records dead-lettered since the webhook's leader last changed or restarted.",
+        'The number of records that the webhook dead-lettered since the last failover or restart of the broker that runs it.',
     },
   }),
   title: 'WebhookState',
@@ -338,7 +359,7 @@ export const OUTCOMES: JsonSchema = {
         title: 'WebhookBatchResult',
         description: 'The result for one webhook in a batch.',
       },
-      description: 'The results, in request order.',
+      description: 'The result for each webhook in the batch, in request order.',
     },
   }),
   title: 'WebhookBatchResponse',
@@ -358,18 +379,18 @@ export const WEBHOOKS: JsonSchema = {
 export const ROTATION: JsonSchema = {
   ...exactObject(
     {
-      secret: { ...SECRET, description: 'The new signing secret. Default: a generated secret.' },
+      secret: { ...SECRET, description: "The webhook's new signing secret. Default: a generated secret." },
       grace_ms: {
         type: 'integer',
         minimum: 0,
         maximum: 8 * DAY_MS,
         default: DAY_MS,
         description:
-          'How long the previous secrets keep signing alongside the new one, in milliseconds. Default: 1 day.',
+          "How long a webhook's previous secrets keep signing requests alongside the new one, in milliseconds. Default: 1 day.",
       },
     },
     [],
   ),
   title: 'SecretRotation',
-  description: 'A new signing secret and the grace period for the previous secrets.',
+  description: 'A new webhook signing secret and the grace period for the previous secrets.',
 }

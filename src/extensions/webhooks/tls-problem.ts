@@ -5,19 +5,19 @@ import type { TlsIdentity } from '../../base/http-sender.ts'
 export function tlsProblem(tls: TlsIdentity = {}): string | null {
   for (const [name, pem] of Object.entries(tls))
     if (!pem.includes('-----BEGIN '))
-      return `tls.${name === 'authority' ? 'ca' : name} must be PEM text that starts with -----BEGIN`
+      return `the webhook's tls.${name === 'authority' ? 'ca' : name} must be PEM text that starts with -----BEGIN`
   if ((tls.certificate === undefined) !== (tls.key === undefined))
     return tls.key === undefined
-      ? 'tls.key is missing: tls.certificate requires its private key'
-      : 'tls.certificate is missing: tls.key requires its certificate'
+      ? "the webhook's tls.key is missing: tls.certificate requires its private key"
+      : "the webhook's tls.certificate is missing: tls.key requires its certificate"
   if (tls.authority !== undefined && certificateOf(tls.authority) === null)
-    return 'tls.ca does not contain a valid PEM certificate'
+    return "the webhook's tls.ca does not contain a valid PEM certificate"
   if (tls.certificate === undefined) return null
   const certificate = certificateOf(tls.certificate)
-  if (certificate === null) return 'tls.certificate does not contain a valid PEM certificate'
+  if (certificate === null) return "the webhook's tls.certificate does not contain a valid PEM certificate"
   return isKeyOf(certificate, tls.key!)
     ? null
-    : 'tls.key does not match tls.certificate, or is not a valid unencrypted private key'
+    : "the webhook's tls.key does not match tls.certificate, or is not a valid unencrypted private key"
 }
 
 /** The first certificate in a PEM; null: there is none. */

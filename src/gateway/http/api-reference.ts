@@ -51,7 +51,13 @@ export function apiReferenceRoutes(): readonly HttpRoute[] {
       operation: 'getDocs',
       summary: 'Open the interactive API reference',
       description: 'Returns a web page where you can browse this API and send requests to the broker.',
-      answers: { 200: { type: 'string', contentMediaType: 'text/html', description: 'An HTML page.' } },
+      answers: {
+        200: {
+          type: 'string',
+          contentMediaType: 'text/html',
+          description: 'The interactive API reference, as an HTML page.',
+        },
+      },
       example: { response: '<!doctype html>...' },
       handle: () => ({
         status: 200,

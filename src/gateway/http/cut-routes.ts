@@ -54,28 +54,32 @@ const SNAPSHOT = {
   required: ['cluster_id', 'created_at_ms', 'pause_ms', 'partitions', 'skipped_partitions'],
   properties: {
     cluster_id: { type: 'string', description: 'The cluster ID.' },
-    created_at_ms: whole('When the snapshot was created, in milliseconds since the Unix epoch.'),
-    pause_ms: whole('The longest time that a broker paused acknowledgements, in milliseconds.'),
+    created_at_ms: whole('When the backup snapshot was created, in milliseconds since the Unix epoch.'),
+    pause_ms: whole(
+      'The longest time that a broker paused write acknowledgements to create the backup snapshot, in milliseconds.',
+    ),
     partitions: {
       type: 'array',
-      description: 'The partitions in the snapshot, including those of internal topics.',
+      description: 'The partitions in the backup snapshot, including those of internal topics.',
       items: {
         title: 'SnapshotPartition',
         type: 'object',
         required: ['topic', 'topic_id', 'partition', 'leader', 'leader_epoch', 'start_offset', 'end_offset'],
         properties: {
           ...NAMED_PARTITION,
-          leader: whole('The node ID of the partition leader at the time of the snapshot.'),
-          leader_epoch: whole('The leader epoch at the time of the snapshot.'),
-          start_offset: whole('The first offset in the snapshot (inclusive).'),
-          end_offset: whole('The offset after the last record in the snapshot (exclusive).'),
+          leader: whole('The node ID of the partition leader at the time of the backup snapshot.'),
+          leader_epoch: whole("The partition's leader epoch at the time of the backup snapshot."),
+          start_offset: whole("The partition's first offset in the backup snapshot (inclusive)."),
+          end_offset: whole(
+            "The offset after the partition's last record in the backup snapshot (exclusive).",
+          ),
         },
       },
     },
     skipped_partitions: {
       type: 'array',
       description:
-        'The partitions that were skipped because they had no leader. Empty unless `partial` is true.',
+        'The partitions that were left out of the backup snapshot because they had no leader. Empty unless the request set `partial` to true.',
       items: {
         title: 'SkippedPartition',
         type: 'object',
@@ -95,7 +99,7 @@ const SNAPSHOT_REQUEST = {
       type: 'boolean',
       default: false,
       description:
-        'Skip partitions that have had no leader for several seconds, instead of failing. Partitions of internal topics are never skipped.',
+        'Skip partitions that have had no leader for several seconds, instead of failing the backup snapshot. Partitions of internal topics are never skipped.',
     },
   },
 } as const
@@ -117,7 +121,7 @@ const COMPACTIONS = {
         properties: {
           topic_id: NAMED_PARTITION.topic_id,
           partition: NAMED_PARTITION.partition,
-          leader_epoch: whole('The epoch of the leader that reported this progress.'),
+          leader_epoch: whole('The epoch of the partition leader that reported this compaction progress.'),
           compacted_to: whole(
             'The offset that compaction has reached. Records at or after it have not yet caused any older record to be removed.',
           ),
@@ -133,7 +137,7 @@ const DOCS = {
   createSnapshot: {
     summary: 'Create a backup snapshot',
     description:
-      'Returns the committed offset range of every partition at one consistent point in time. Brokers briefly pause acknowledgements to agree on that point. No records are copied or stored: `millrace backup` calls this operation and then fetches them.',
+      'Returns the committed offset range of every partition at one consistent point in time. Brokers briefly pause write acknowledgements to agree on that point. No records are copied or stored: `millrace backup` calls this operation and then fetches the records.',
     example: {
       request: { partial: false },
       response: {

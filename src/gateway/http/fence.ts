@@ -12,12 +12,13 @@ export const FENCE_HEADERS: Readonly<Record<string, JsonSchema>> = {
     type: 'string',
     pattern: LOCK.source,
     description:
-      'The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale.',
+      'The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale.',
   },
   'Fence-Token': {
     type: 'integer',
     minimum: 1,
-    description: 'The fencing token that you received when you acquired the lock in `Fence-Lock`.',
+    description:
+      'The fencing token that you received when you acquired the lock named in the `Fence-Lock` header.',
   },
 }
 

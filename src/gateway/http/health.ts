@@ -38,7 +38,7 @@ export class Health {
   ready(): HttpAnswer {
     if (this.failure !== null) return problemAnswer('directory-failed', this.failure)
     if (this.phase !== 'ready') return problemAnswer('not-ready', PHASES[this.phase], { phase: this.phase })
-    return jsonAnswer(200, { status: 'ready', diskFull: this.isFull() })
+    return jsonAnswer(200, { status: 'ready', disk_full: this.isFull() })
   }
 
   /**
@@ -79,7 +79,7 @@ export function healthRoutes(health: Health): readonly HttpRoute[] {
       operation: 'getLiveness',
       summary: 'Check liveness',
       description:
-        'Returns 200 while the process runs, including during recovery and shutdown. Returns 503 after a write or fsync to the data directory has failed; restart the broker then.',
+        'Returns 200 while the broker process runs, including during recovery and shutdown. Returns 503 after a write or fsync to the data directory has failed; restart the broker then.',
       example: { response: { status: 'live', phase: 'ready' } },
       answers: stateOf('Liveness', 'The broker is running and its data directory has not failed.', {
         status: { type: 'string', const: 'live' },
@@ -101,10 +101,10 @@ export function healthRoutes(health: Health): readonly HttpRoute[] {
       summary: 'Check readiness',
       description:
         'Returns 200 when the broker accepts clients. Returns 503 with a `phase` field while the broker is recovering, loading or shutting down. A broker with a full disk stays ready, because it still serves reads.',
-      example: { response: { status: 'ready', diskFull: false } },
+      example: { response: { status: 'ready', disk_full: false } },
       answers: stateOf('Readiness', 'The broker is ready for clients.', {
         status: { type: 'string', const: 'ready' },
-        diskFull: {
+        disk_full: {
           type: 'boolean',
           description: 'True while the broker rejects writes because its disk is full.',
         },

@@ -4,7 +4,7 @@ export const TAGS: Readonly<Record<string, string>> = {
   Limits: 'Define rate limits and check requests against them.',
   Counters: 'Increment and query counters, unique counts, top items and quantiles.',
   Schedules: 'Manage cron schedules and their runs, and process runs with workers.',
-  Delayed: 'List and cancel records that are waiting in a delay topic.',
+  Delayed: 'List and cancel delayed records, which wait in a delay topic until they are due.',
   Locks: 'Acquire, renew and release distributed locks with leases and fencing tokens.',
   Webhooks: 'Deliver records from topics to HTTP endpoints, with signatures and retries.',
   Access: 'Manage ACLs, roles and API keys.',

@@ -74,7 +74,7 @@ function openApiOf(routes: Iterable<HttpRoute>): object {
       version: VERSION,
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
       description:
-        'Read and write records, use the built-in services, and monitor a Millrace broker. Request bodies are JSON. Errors use the RFC 9457 problem details format (`application/problem+json`).',
+        'Read and write records, use the built-in services (such as rate limits, locks and webhooks), and monitor a Millrace broker. Request bodies are JSON. Errors use the RFC 9457 problem details format (`application/problem+json`).',
     },
     servers: [{ url: '/' }],
     // Not every listener asks who its clients are.

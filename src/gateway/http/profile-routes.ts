@@ -11,10 +11,10 @@ const SECONDS: JsonSchema = {
   exclusiveMinimum: 0,
   maximum: SECONDS_MAX,
   default: SECONDS_DEFAULT,
-  description: 'How long to record the profile, in seconds.',
+  description: 'How long to record the CPU or allocation profile, in seconds.',
 }
 
-const ENABLED_BY = 'Available only if the broker was started with `--http`.'
+const ENABLED_BY = 'Profiling is available only if the broker was started with `--http`.'
 const DOCS = {
   cpu: {
     operation: 'getCpuProfile',
@@ -53,7 +53,11 @@ export function profileRoutes(profiler: Profiler | null, isForEverybody: boolean
     ...DOCS[name],
     ...(name === 'heap-snapshot' ? {} : { query: { seconds: SECONDS } }),
     answers: {
-      200: { type: 'object', description: 'A JSON file that Chrome DevTools and VS Code can open.' },
+      200: {
+        type: 'object',
+        description:
+          'The profile or heap snapshot, as a JSON file that Chrome DevTools and VS Code can open.',
+      },
     },
     handle: (request) => (profiler === null ? withoutProfiler() : handle(profiler, request)),
   })
@@ -68,7 +72,10 @@ async function take(profiler: Profiler, kind: ProfileKind, request: HttpRequest)
   const { seconds = String(SECONDS_DEFAULT) } = request.query
   const durationMs = /^\d+(\.\d+)?$/.test(seconds) ? Number(seconds) * MS_OF_SECOND : Number.NaN
   if (!(durationMs > 0 && durationMs <= SECONDS_MAX * MS_OF_SECOND))
-    return problemAnswer('bad-request', `seconds must be a number greater than 0 and at most ${SECONDS_MAX}`)
+    return problemAnswer(
+      'bad-request',
+      `the profile duration in seconds must be a number greater than 0 and at most ${SECONDS_MAX}`,
+    )
   if (profiler.isRunning) return busy()
   const stop = (): void => profiler.stop()
   request.aborted.addEventListener('abort', stop)

@@ -83,7 +83,8 @@ export function recordRoutes(records: RecordAccess, isForEverybody: boolean): re
           type: 'string',
           pattern: '^(?:earliest|latest|\\d{1,15})$',
           default: 'earliest',
-          description: 'Where to start reading: an offset, `earliest`, or `latest` for new records only.',
+          description:
+            'Where to start reading the partition: an offset, `earliest`, or `latest` for new records only.',
         },
         ...PAGE_QUERY,
       },

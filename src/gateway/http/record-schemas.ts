@@ -162,7 +162,7 @@ const SHOWN_BYTES: JsonSchema = {
 const RECORD: JsonSchema = {
   type: 'object',
   title: 'StoredRecord',
-  description: 'A stored record. You can pass it unchanged to the write operation.',
+  description: 'A stored record. You can pass it unchanged to `writeRecords`.',
   required: ['topic', 'partition', 'offset', 'timestamp', 'key', 'value', 'headers'],
   properties: {
     topic: { type: 'string' },
@@ -197,7 +197,8 @@ export const PAGE: JsonSchema = {
     records: { type: 'array', items: RECORD },
     next: {
       type: 'string',
-      description: 'Pass this value as `cursor` (or `offset`, for one partition) to read the next page.',
+      description:
+        'Pass this value as `cursor` (or `offset`, for one partition) to read the next page of records.',
     },
   },
 }
@@ -215,7 +216,7 @@ export const CURSOR: JsonSchema = {
   type: 'string',
   pattern: '^(?:earliest|latest|\\d{1,15}(?:\\.\\d{1,15})*)$',
   description:
-    'Where to start reading: the `next` value of the previous page, `earliest`, or `latest` for new records only.',
+    'Where to start reading the topic: the `next` value of the previous page, `earliest`, or `latest` for new records only.',
 }
 
 /** The query of whoever reads a page. */

@@ -38,7 +38,7 @@ export const CLIENT_COMMANDS: readonly ServedCommand[] = [
   {
     name: 'AUTH',
     usage: '[username] password',
-    summary: 'Authenticates the connection with a password, a token or an API key',
+    summary: 'Authenticates the connection with a password, a JWT or an API key',
     needs: 'nothing',
     isForEverybody: true,
     async handle(call, { login }) {

@@ -41,7 +41,7 @@ const REQUEST_BYTES_MAX = 1024 * 1024
 /** The time after which a silent client is asked whether it is still there. */
 const KEEPALIVE_MS = 60_000
 const WHO =
-  'authentication required: set the authorization metadata to Basic credentials, or to Bearer with a token or API key'
+  'authentication required: set the authorization metadata to Basic credentials, or to Bearer with a JWT or API key'
 
 /** The gRPC port for Envoy's questions about rate limits. */
 export class RlsListener {

@@ -24,7 +24,7 @@ export type Problem = {
 export type Readiness = {
   "status": "ready"
   /** True while the broker rejects writes because its disk is full. */
-  "diskFull": boolean
+  "disk_full": boolean
 }
 
 /** All replicas on this broker have caught up. */
@@ -95,7 +95,7 @@ export type StoredHeader = {
   "value": StoredContent
 }
 
-/** A stored record. You can pass it unchanged to the write operation. */
+/** A stored record. You can pass it unchanged to `writeRecords`. */
 export type StoredRecord = {
   "topic": string
   "partition": number
@@ -110,13 +110,13 @@ export type StoredRecord = {
 /** A page of records, ordered by offset within each partition. */
 export type RecordPage = {
   "records": (StoredRecord)[]
-  /** Pass this value as `cursor` (or `offset`, for one partition) to read the next page. */
+  /** Pass this value as `cursor` (or `offset`, for one partition) to read the next page of records. */
   "next": string
 }
 
 /** An ACL: allows or denies one operation on matching resources for a principal. */
 export type AccessRule = {
-  /** The resource type. */
+  /** The resource type of the ACL. */
   "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "webhook" | "lock"
   /** Whether `name` is an exact name (`literal`) or a prefix (`prefixed`). */
   "pattern": "literal" | "prefixed"
@@ -124,9 +124,9 @@ export type AccessRule = {
   "name": string
   /** The principal: `User:NAME`, `Role:NAME`, or `User:*` for all users. */
   "principal": string
-  /** The client IP address, or `*` for any address. */
+  /** The client IP address that the ACL applies to, or `*` for any address. */
   "host": string
-  /** The operation, or `all` for every operation. */
+  /** The operation that the ACL covers, or `all` for every operation. */
   "operation": "all" | "read" | "write" | "create" | "delete" | "alter" | "describe" | "cluster-action" | "describe-configs" | "alter-configs" | "idempotent-write" | "create-tokens" | "describe-tokens" | "two-phase-commit"
   /** Whether the ACL allows or denies the operation. Deny overrides allow. */
   "permission": "allow" | "deny"
@@ -141,7 +141,7 @@ export type AccessRulePage = {
 
 /** An ACL to add. */
 export type NewAccessRule = {
-  /** The resource type. */
+  /** The resource type of the ACL. */
   "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "webhook" | "lock"
   /** Whether `name` is an exact name (`literal`) or a prefix (`prefixed`). */
   "pattern"?: "literal" | "prefixed"
@@ -149,9 +149,9 @@ export type NewAccessRule = {
   "name": string
   /** The principal: `User:NAME`, `Role:NAME`, or `User:*` for all users. */
   "principal": string
-  /** The client IP address, or `*` for any address. */
+  /** The client IP address that the ACL applies to, or `*` for any address. */
   "host"?: string
-  /** The operation, or `all` for every operation. */
+  /** The operation that the ACL covers, or `all` for every operation. */
   "operation": "all" | "read" | "write" | "create" | "delete" | "alter" | "describe" | "cluster-action" | "describe-configs" | "alter-configs" | "idempotent-write" | "create-tokens" | "describe-tokens" | "two-phase-commit"
   /** Whether the ACL allows or denies the operation. Deny overrides allow. */
   "permission"?: "allow" | "deny"
@@ -195,72 +195,72 @@ export type RoleMember = {
   "user": string
 }
 
-/** An operation that the key can perform on a resource, provided that its owner can too. */
+/** An operation that the API key can perform on a resource, provided that the key's owner can too. */
 export type ApiKeyPermission = {
-  /** The resource type. */
+  /** The resource type of the ACL. */
   "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "webhook" | "lock"
   /** Whether `name` is an exact name (`literal`) or a prefix (`prefixed`). */
   "pattern"?: "literal" | "prefixed"
   /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
   "name": string
-  /** The operation, or `all` for every operation. */
+  /** The operation that the ACL covers, or `all` for every operation. */
   "operation": "all" | "read" | "write" | "create" | "delete" | "alter" | "describe" | "cluster-action" | "describe-configs" | "alter-configs" | "idempotent-write" | "create-tokens" | "describe-tokens" | "two-phase-commit"
 }
 
 /** An API key, without its secret. */
 export type ApiKey = {
-  /** The ID of the key. It is not secret. */
+  /** The ID of the API key. It is not secret. */
   "id": string
-  /** The user that the key authenticates as. */
+  /** The user that the API key authenticates as. */
   "owner": string
-  /** A note on what the key is used for. */
+  /** A note on what the API key is used for. */
   "description": string
-  /** When the key was created (ISO 8601). */
+  /** When the API key was created (ISO 8601). */
   "created": string
-  /** When the key expires (ISO 8601), or null if it never expires. */
+  /** When the API key expires (ISO 8601), or null if it never expires. */
   "expires": string | null
-  /** Restricts the key to a subset of its owner's permissions. If omitted, the key has all of them. */
+  /** Restricts the API key to a subset of its owner's permissions. If omitted, the key has all of them. */
   "scope"?: (ApiKeyPermission)[]
 }
 
 /** The API keys that the caller can see, without their secrets. */
 export type ApiKeys = {
-  /** The keys, newest first. */
+  /** The API keys, newest first. */
   "keys": (ApiKey)[]
 }
 
 /** The settings of a new API key. */
 export type NewApiKey = {
-  /** The user that the key authenticates as. Default: the caller. */
+  /** The user that the API key authenticates as. Default: the caller. */
   "owner"?: string
-  /** A note on what the key is used for. */
+  /** A note on what the API key is used for. */
   "description"?: string
-  /** The lifetime of the key in milliseconds. If omitted, the key never expires. */
+  /** The lifetime of the API key in milliseconds. If omitted, the key never expires. */
   "expires_in_ms"?: number
-  /** Restricts the key to a subset of its owner's permissions. If omitted, the key has all of them. */
+  /** Restricts the API key to a subset of its owner's permissions. If omitted, the key has all of them. */
   "scope"?: (ApiKeyPermission)[]
 }
 
 /** The new API key, including its secret. */
 export type CreatedApiKey = {
-  /** The ID of the key. It is not secret. */
+  /** The ID of the API key. It is not secret. */
   "id": string
-  /** The user that the key authenticates as. */
+  /** The user that the API key authenticates as. */
   "owner": string
-  /** A note on what the key is used for. */
+  /** A note on what the API key is used for. */
   "description": string
-  /** When the key was created (ISO 8601). */
+  /** When the API key was created (ISO 8601). */
   "created": string
-  /** When the key expires (ISO 8601), or null if it never expires. */
+  /** When the API key expires (ISO 8601), or null if it never expires. */
   "expires": string | null
-  /** Restricts the key to a subset of its owner's permissions. If omitted, the key has all of them. */
+  /** Restricts the API key to a subset of its owner's permissions. If omitted, the key has all of them. */
   "scope"?: (ApiKeyPermission)[]
-  /** The secret key. It is returned only once, in this response. */
+  /** The secret of the API key. It is returned only once, in this response. */
   "key": string
 }
 
 export type SnapshotRequest = {
-  /** Skip partitions that have had no leader for several seconds, instead of failing. Partitions of internal topics are never skipped. */
+  /** Skip partitions that have had no leader for several seconds, instead of failing the backup snapshot. Partitions of internal topics are never skipped. */
   "partial"?: boolean
 }
 
@@ -271,13 +271,13 @@ export type SnapshotPartition = {
   "topic_id": string
   /** The partition number. */
   "partition": number
-  /** The node ID of the partition leader at the time of the snapshot. */
+  /** The node ID of the partition leader at the time of the backup snapshot. */
   "leader": number
-  /** The leader epoch at the time of the snapshot. */
+  /** The partition's leader epoch at the time of the backup snapshot. */
   "leader_epoch": number
-  /** The first offset in the snapshot (inclusive). */
+  /** The partition's first offset in the backup snapshot (inclusive). */
   "start_offset": number
-  /** The offset after the last record in the snapshot (exclusive). */
+  /** The offset after the partition's last record in the backup snapshot (exclusive). */
   "end_offset": number
 }
 
@@ -294,13 +294,13 @@ export type SkippedPartition = {
 export type Snapshot = {
   /** The cluster ID. */
   "cluster_id": string
-  /** When the snapshot was created, in milliseconds since the Unix epoch. */
+  /** When the backup snapshot was created, in milliseconds since the Unix epoch. */
   "created_at_ms": number
-  /** The longest time that a broker paused acknowledgements, in milliseconds. */
+  /** The longest time that a broker paused write acknowledgements to create the backup snapshot, in milliseconds. */
   "pause_ms": number
-  /** The partitions in the snapshot, including those of internal topics. */
+  /** The partitions in the backup snapshot, including those of internal topics. */
   "partitions": (SnapshotPartition)[]
-  /** The partitions that were skipped because they had no leader. Empty unless `partial` is true. */
+  /** The partitions that were left out of the backup snapshot because they had no leader. Empty unless the request set `partial` to true. */
   "skipped_partitions": (SkippedPartition)[]
 }
 
@@ -309,7 +309,7 @@ export type Compaction = {
   "topic_id": string
   /** The partition number. */
   "partition": number
-  /** The epoch of the leader that reported this progress. */
+  /** The epoch of the partition leader that reported this compaction progress. */
   "leader_epoch": number
   /** The offset that compaction has reached. Records at or after it have not yet caused any older record to be removed. */
   "compacted_to": number
@@ -320,63 +320,63 @@ export type Compactions = {
   "partitions": (Compaction)[]
 }
 
-/** Statistics of the limit. They restart at 0 after a broker restart or a failover. */
+/** Statistics of the rate limit. They restart at 0 after a broker restart or a failover. */
 export type LimitCounts = {
-  /** The number of allowed checks. */
+  /** The number of allowed rate limit checks. */
   "allowed": number
-  /** The number of allowed checks that left less than 20% of the limit remaining. */
+  /** The number of allowed checks that left less than 20% of the rate limit remaining. */
   "near": number
-  /** The number of rejected checks. */
+  /** The number of rejected rate limit checks. */
   "rejected": number
-  /** The number of checks that the limit would have rejected if it were not in shadow mode. */
+  /** The number of checks that the rate limit would have rejected if it were not in shadow (dry-run) mode. */
   "shadow": number
-  /** The number of keys currently tracked. */
+  /** The number of keys, such as user IDs, whose usage the rate limit currently tracks. */
   "keys": number
-  /** The number of keys whose usage was discarded because of the key or memory cap. */
+  /** The number of keys whose usage was discarded because the rate limit reached its key or memory cap. */
   "evicted": number
 }
 
 /** The rate limit and its statistics. */
 export type LimitWithCounts = {
-  /** The limit name. Must equal the name in the path. */
+  /** The rate limit name. Must equal the name in the path. */
   "name": string
-  /** The algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
+  /** The rate-limiting algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
   "algorithm"?: "token_bucket" | "gcra" | "fixed_window" | "sliding_log" | "sliding_counter" | "concurrency" | "leaky_bucket" | "sliding_window"
-  /** Units allowed per window, or the number of slots for `concurrency`. */
+  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. */
   "limit": number
-  /** A duration such as `10s` or `1m`. `fixed_window` also accepts a calendar `day`, `week`, `month` or `year`. */
+  /** The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`. */
   "window"?: string
-  /** The IANA time zone of a calendar window. Default: `UTC`. */
+  /** The IANA time zone of a rate limit's calendar window, such as `day`. Default: `UTC`. */
   "zone"?: string
-  /** The maximum burst. Default: `limit` for `token_bucket`, 1 for `leaky_bucket` and `gcra`. */
+  /** The maximum burst that the rate limit allows. Default: the value of `limit` for the `token_bucket` algorithm, 1 for `leaky_bucket` and `gcra`. */
   "burst"?: number
-  /** The number of sub-windows in a `sliding_window` or `sliding_counter`. Default: 60. */
+  /** The number of sub-windows in a `sliding_window` or `sliding_counter` rate limit. Default: 60. */
   "parts"?: number
-  /** How a sliding window counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`. */
+  /** How a sliding-window rate limit counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`. */
   "rounding"?: "interpolate" | "conservative"
-  /** For `concurrency`: the duration after which an unreleased slot is freed. */
+  /** For a rate limit with the `concurrency` algorithm: the duration after which an unreleased slot is freed. */
   "lease"?: string
-  /** The descriptor attributes that select this limit. `*` is a wildcard, and each distinct value has its own quota. */
+  /** The request attributes that a check must have in its `descriptor` field for this rate limit to apply. `*` is a wildcard, and each distinct value has its own quota. */
   "match"?: {
     [name: string]: string
   }
-  /** Other limits to skip when this limit matches a descriptor. */
+  /** Other rate limits to skip when this one matches the request attributes (`descriptor`) of a check. */
   "replaces"?: (string)[]
-  /** For each priority, the fraction of the limit that its checks may use. */
+  /** Maps each priority name to the fraction of the rate limit that checks with that `priority` may use. */
   "shares"?: {
     [name: string]: number
   }
-  /** If true, the limit allows every check and only counts those it would have rejected. */
+  /** If true, the rate limit allows every check and only counts those it would have rejected. */
   "shadow"?: boolean
-  /** A topic that receives one record per second for each key that was rejected or near the limit. */
+  /** A topic that receives one record per second for each key that was rejected or nearly out of quota under this rate limit. */
   "events"?: string
   /** The result of a check when the rate limiter is unavailable. Default: `allow`. */
   "on_error"?: "allow" | "deny"
-  /** The consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`. */
+  /** The rate limit's consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`. */
   "mode"?: "strict" | "leased" | "eventual"
-  /** How often brokers report usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
+  /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
   "sync"?: string
-  /** The maximum number of keys to track. Default: 100,000. */
+  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
   "keys"?: number
   "counts": LimitCounts
 }
@@ -388,136 +388,136 @@ export type LimitList = {
 
 /** The definition of a rate limit. */
 export type LimitDefinition = {
-  /** The limit name. Must equal the name in the path. */
+  /** The rate limit name. Must equal the name in the path. */
   "name"?: string
-  /** The algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
+  /** The rate-limiting algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
   "algorithm"?: "token_bucket" | "gcra" | "fixed_window" | "sliding_log" | "sliding_counter" | "concurrency" | "leaky_bucket" | "sliding_window"
-  /** Units allowed per window, or the number of slots for `concurrency`. */
+  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. */
   "limit": number
-  /** A duration such as `10s` or `1m`. `fixed_window` also accepts a calendar `day`, `week`, `month` or `year`. */
+  /** The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`. */
   "window"?: string
-  /** The IANA time zone of a calendar window. Default: `UTC`. */
+  /** The IANA time zone of a rate limit's calendar window, such as `day`. Default: `UTC`. */
   "zone"?: string
-  /** The maximum burst. Default: `limit` for `token_bucket`, 1 for `leaky_bucket` and `gcra`. */
+  /** The maximum burst that the rate limit allows. Default: the value of `limit` for the `token_bucket` algorithm, 1 for `leaky_bucket` and `gcra`. */
   "burst"?: number
-  /** The number of sub-windows in a `sliding_window` or `sliding_counter`. Default: 60. */
+  /** The number of sub-windows in a `sliding_window` or `sliding_counter` rate limit. Default: 60. */
   "parts"?: number
-  /** How a sliding window counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`. */
+  /** How a sliding-window rate limit counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`. */
   "rounding"?: "interpolate" | "conservative"
-  /** For `concurrency`: the duration after which an unreleased slot is freed. */
+  /** For a rate limit with the `concurrency` algorithm: the duration after which an unreleased slot is freed. */
   "lease"?: string
-  /** The descriptor attributes that select this limit. `*` is a wildcard, and each distinct value has its own quota. */
+  /** The request attributes that a check must have in its `descriptor` field for this rate limit to apply. `*` is a wildcard, and each distinct value has its own quota. */
   "match"?: {
     [name: string]: string
   }
-  /** Other limits to skip when this limit matches a descriptor. */
+  /** Other rate limits to skip when this one matches the request attributes (`descriptor`) of a check. */
   "replaces"?: (string)[]
-  /** For each priority, the fraction of the limit that its checks may use. */
+  /** Maps each priority name to the fraction of the rate limit that checks with that `priority` may use. */
   "shares"?: {
     [name: string]: number
   }
-  /** If true, the limit allows every check and only counts those it would have rejected. */
+  /** If true, the rate limit allows every check and only counts those it would have rejected. */
   "shadow"?: boolean
-  /** A topic that receives one record per second for each key that was rejected or near the limit. */
+  /** A topic that receives one record per second for each key that was rejected or nearly out of quota under this rate limit. */
   "events"?: string
   /** The result of a check when the rate limiter is unavailable. Default: `allow`. */
   "on_error"?: "allow" | "deny"
-  /** The consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`. */
+  /** The rate limit's consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`. */
   "mode"?: "strict" | "leased" | "eventual"
-  /** How often brokers report usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
+  /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
   "sync"?: string
-  /** The maximum number of keys to track. Default: 100,000. */
+  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
   "keys"?: number
 }
 
 /** A rate limit. */
 export type Limit = {
-  /** The limit name. Must equal the name in the path. */
+  /** The rate limit name. Must equal the name in the path. */
   "name": string
-  /** The algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
+  /** The rate-limiting algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
   "algorithm"?: "token_bucket" | "gcra" | "fixed_window" | "sliding_log" | "sliding_counter" | "concurrency" | "leaky_bucket" | "sliding_window"
-  /** Units allowed per window, or the number of slots for `concurrency`. */
+  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. */
   "limit": number
-  /** A duration such as `10s` or `1m`. `fixed_window` also accepts a calendar `day`, `week`, `month` or `year`. */
+  /** The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`. */
   "window"?: string
-  /** The IANA time zone of a calendar window. Default: `UTC`. */
+  /** The IANA time zone of a rate limit's calendar window, such as `day`. Default: `UTC`. */
   "zone"?: string
-  /** The maximum burst. Default: `limit` for `token_bucket`, 1 for `leaky_bucket` and `gcra`. */
+  /** The maximum burst that the rate limit allows. Default: the value of `limit` for the `token_bucket` algorithm, 1 for `leaky_bucket` and `gcra`. */
   "burst"?: number
-  /** The number of sub-windows in a `sliding_window` or `sliding_counter`. Default: 60. */
+  /** The number of sub-windows in a `sliding_window` or `sliding_counter` rate limit. Default: 60. */
   "parts"?: number
-  /** How a sliding window counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`. */
+  /** How a sliding-window rate limit counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`. */
   "rounding"?: "interpolate" | "conservative"
-  /** For `concurrency`: the duration after which an unreleased slot is freed. */
+  /** For a rate limit with the `concurrency` algorithm: the duration after which an unreleased slot is freed. */
   "lease"?: string
-  /** The descriptor attributes that select this limit. `*` is a wildcard, and each distinct value has its own quota. */
+  /** The request attributes that a check must have in its `descriptor` field for this rate limit to apply. `*` is a wildcard, and each distinct value has its own quota. */
   "match"?: {
     [name: string]: string
   }
-  /** Other limits to skip when this limit matches a descriptor. */
+  /** Other rate limits to skip when this one matches the request attributes (`descriptor`) of a check. */
   "replaces"?: (string)[]
-  /** For each priority, the fraction of the limit that its checks may use. */
+  /** Maps each priority name to the fraction of the rate limit that checks with that `priority` may use. */
   "shares"?: {
     [name: string]: number
   }
-  /** If true, the limit allows every check and only counts those it would have rejected. */
+  /** If true, the rate limit allows every check and only counts those it would have rejected. */
   "shadow"?: boolean
-  /** A topic that receives one record per second for each key that was rejected or near the limit. */
+  /** A topic that receives one record per second for each key that was rejected or nearly out of quota under this rate limit. */
   "events"?: string
   /** The result of a check when the rate limiter is unavailable. Default: `allow`. */
   "on_error"?: "allow" | "deny"
-  /** The consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`. */
+  /** The rate limit's consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`. */
   "mode"?: "strict" | "leased" | "eventual"
-  /** How often brokers report usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
+  /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
   "sync"?: string
-  /** The maximum number of keys to track. Default: 100,000. */
+  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
   "keys"?: number
 }
 
 export type TopKey = {
   "key": string
-  /** The total cost of allowed checks. */
+  /** The total units that the rate limit allowed for this key. */
   "used": number
-  /** The total cost of rejected checks. */
+  /** The total units that the rate limit rejected for this key. */
   "rejected": number
 }
 
 /** The busiest keys of the rate limit. */
 export type TopKeys = {
   "name": string
-  /** The period that the totals cover, in milliseconds: one to two minutes. */
+  /** The period that the rate limit's per-key totals cover, in milliseconds: one to two minutes. */
   "period_ms": number
-  /** Up to 400 keys, highest first. */
+  /** Up to 400 keys of the rate limit, busiest first. */
   "keys": (TopKey)[]
 }
 
 export type CheckLevel = {
   "name": string
-  /** What to limit by, such as a user ID or an IP address. Checks without a key share one quota. */
+  /** What to rate-limit by, such as a user ID or an IP address. Checks without a key share one quota. */
   "key"?: string
 }
 
-/** One rate limit check. Select its limits with exactly one of `name`, `levels` or `descriptor`. */
+/** One rate limit check. Select its limits with exactly one of `name` (one limit), `levels` (several) or `descriptor` (by request attributes). */
 export type Check = {
-  /** The name of the limit to check. */
+  /** The name of the rate limit to check. */
   "name"?: string
-  /** What to limit by, such as a user ID or an IP address. Checks without a key share one quota. */
+  /** What to rate-limit by, such as a user ID or an IP address. Checks without a key share one quota. */
   "key"?: string
-  /** Several limits to check atomically: either all are charged or none is. */
+  /** Several rate limits to check atomically: either all are charged or none is. */
   "levels"?: (CheckLevel)[]
-  /** Attributes of the request. The check applies every limit whose `match` they satisfy. */
+  /** Attributes of the request, such as user or path. The check applies every rate limit whose `match` field they satisfy. */
   "descriptor"?: {
     [name: string]: string
   }
-  /** The units to consume. 0 reads the quota without using it. Default: 1. */
+  /** The units of rate limit quota to consume. 0 reads the quota without using it. Default: 1. */
   "cost"?: number
-  /** The priority of the check, as named in the `shares` of a limit. */
+  /** The priority of the check. A rate limit's `shares` field sets how much of its quota each priority may use. */
   "priority"?: string
-  /** The operation to perform on the key. `block` requires `for`, and `release` requires `lease`. Default: `check`. */
+  /** The operation to perform on the rate limit key. `block` requires a duration in `for`, and `release` requires the `lease` of a concurrency slot. Default: `check`. */
   "action"?: "check" | "refund" | "penalty" | "reset" | "block" | "release"
-  /** How long the `block` action rejects the key, such as `10m`. */
+  /** How long the `block` action makes the rate limit reject every check for the key, such as `10m`. */
   "for"?: string
-  /** The lease to release, as returned by an earlier check. */
+  /** The lease on the concurrency slot to release, as returned by an earlier rate limit check. */
   "lease"?: string
 }
 
@@ -529,55 +529,55 @@ export type GubernatorRequest = {
   [name: string]: unknown
 }
 
-/** A batch in the format of Gubernator's GetRateLimits. */
+/** A batch of rate limit checks in the format of Gubernator's GetRateLimits. */
 export type GubernatorRequests = {
   "requests": (GubernatorRequest)[]
 }
 
-/** One check, an array of checks, or a Gubernator batch. */
+/** One rate limit check, an array of checks, or a batch in the format of the Gubernator rate limiter. */
 export type Checks = Check | (Check)[] | GubernatorRequests
 
-/** The result of a check. */
+/** The result of a rate limit check. */
 export type CheckResult = {
   "allowed": boolean
-  /** The most restrictive limit that applied, or null if no limit applied. */
+  /** The most restrictive rate limit that applied to the check, or null if no limit applied. */
   "name"?: string | null
   "limit"?: number | null
-  /** The units remaining, or null if no limit applied. */
+  /** The units of rate limit quota remaining, or null if no limit applied. */
   "remaining"?: number | null
-  /** Milliseconds until the remaining quota next increases. */
+  /** Milliseconds until the remaining rate limit quota next increases. */
   "reset_ms"?: number
-  /** Milliseconds until the same check can be allowed: 0 if it was allowed, null if it never can be. */
+  /** Milliseconds until the same rate limit check can be allowed: 0 if it was allowed, null if it never can be. */
   "retry_after_ms"?: number | null
-  /** The limits that rejected the check. */
+  /** The rate limits that rejected the check. */
   "rejected_by"?: (string)[]
-  /** The lease on a `concurrency` slot. Pass it to the `release` action. */
+  /** The lease on a slot of a `concurrency` rate limit. To free the slot, send it in a check with the `release` action. */
   "lease"?: string
-  /** Why the check could not be evaluated. If `allowed` is present, it comes from `on_error`. */
+  /** Why the rate limit check could not be evaluated. If `allowed` is present, it is the fallback from the limit's `on_error` setting. */
   "error"?: string
 }
 
-/** The result of one check in a batch. If the limit does not exist, only `error` is present. */
+/** The result of one rate limit check in a batch. If the limit does not exist, only `error` is present. */
 export type BatchCheckResult = {
   "allowed"?: boolean
-  /** The most restrictive limit that applied, or null if no limit applied. */
+  /** The most restrictive rate limit that applied to the check, or null if no limit applied. */
   "name"?: string | null
   "limit"?: number | null
-  /** The units remaining, or null if no limit applied. */
+  /** The units of rate limit quota remaining, or null if no limit applied. */
   "remaining"?: number | null
-  /** Milliseconds until the remaining quota next increases. */
+  /** Milliseconds until the remaining rate limit quota next increases. */
   "reset_ms"?: number
-  /** Milliseconds until the same check can be allowed: 0 if it was allowed, null if it never can be. */
+  /** Milliseconds until the same rate limit check can be allowed: 0 if it was allowed, null if it never can be. */
   "retry_after_ms"?: number | null
-  /** The limits that rejected the check. */
+  /** The rate limits that rejected the check. */
   "rejected_by"?: (string)[]
-  /** The lease on a `concurrency` slot. Pass it to the `release` action. */
+  /** The lease on a slot of a `concurrency` rate limit. To free the slot, send it in a check with the `release` action. */
   "lease"?: string
-  /** Why the check could not be evaluated. If `allowed` is present, it comes from `on_error`. */
+  /** Why the rate limit check could not be evaluated. If `allowed` is present, it is the fallback from the limit's `on_error` setting. */
   "error"?: string
 }
 
-/** The results of a batch, in request order. */
+/** The results of a batch of rate limit checks, in request order. */
 export type BatchCheckResponse = {
   "results": (BatchCheckResult)[]
 }
@@ -590,12 +590,12 @@ export type GubernatorResponse = {
   "error"?: string
 }
 
-/** The results in the format of Gubernator's GetRateLimits. */
+/** The rate limit results in the format of Gubernator's GetRateLimits. */
 export type GubernatorResponses = {
   "responses": (GubernatorResponse)[]
 }
 
-/** The check was allowed, the action was applied, or the batch was processed. In a batch, read the outcome of each result. */
+/** The rate limit check was allowed, its `action` (such as a refund) was applied, or the batch was processed. In a batch, read the outcome of each result. */
 export type CheckResponse = CheckResult | BatchCheckResponse | GubernatorResponses
 
 /** A rate limit rejected the check. The body is a problem document that includes the check result. */
@@ -605,20 +605,20 @@ export type RateLimitExceeded = {
   "status": number
   "violated-policies"?: (string)[]
   "allowed": boolean
-  /** The most restrictive limit that applied, or null if no limit applied. */
+  /** The most restrictive rate limit that applied to the check, or null if no limit applied. */
   "name"?: string | null
   "limit"?: number | null
-  /** The units remaining, or null if no limit applied. */
+  /** The units of rate limit quota remaining, or null if no limit applied. */
   "remaining"?: number | null
-  /** Milliseconds until the remaining quota next increases. */
+  /** Milliseconds until the remaining rate limit quota next increases. */
   "reset_ms"?: number
-  /** Milliseconds until the same check can be allowed: 0 if it was allowed, null if it never can be. */
+  /** Milliseconds until the same rate limit check can be allowed: 0 if it was allowed, null if it never can be. */
   "retry_after_ms"?: number | null
-  /** The limits that rejected the check. */
+  /** The rate limits that rejected the check. */
   "rejected_by"?: (string)[]
-  /** The lease on a `concurrency` slot. Pass it to the `release` action. */
+  /** The lease on a slot of a `concurrency` rate limit. To free the slot, send it in a check with the `release` action. */
   "lease"?: string
-  /** Why the check could not be evaluated. If `allowed` is present, it comes from `on_error`. */
+  /** Why the rate limit check could not be evaluated. If `allowed` is present, it is the fallback from the limit's `on_error` setting. */
   "error"?: string
 }
 
@@ -629,18 +629,18 @@ export type DescriptorEntry = {
 
 export type RateLimitDescriptor = {
   "entries"?: (DescriptorEntry)[]
-  /** The cost for this descriptor only. It is charged even if it exceeds the remaining quota. 0 reads the quota without using it. */
+  /** The rate limit cost for this Envoy descriptor only. It is charged even if it exceeds the remaining quota. 0 reads the quota without using it. */
   "hitsAddend"?: number
-  /** If true, the hits are refunded instead of charged. */
+  /** If true, the cost (`hitsAddend`) is refunded to the rate limit instead of charged. */
   "isNegativeHits"?: boolean
 }
 
 export type RateLimitRequest = {
-  /** The domain (namespace) of the limits. */
+  /** The domain (namespace) of the rate limits. */
   "domain"?: string
-  /** The descriptors to check. Each is checked independently against every limit whose `match` it satisfies. */
+  /** The Envoy descriptors (lists of request attributes) to check. Each is checked independently against every rate limit whose `match` field it satisfies. */
   "descriptors"?: (RateLimitDescriptor)[]
-  /** The cost charged for each descriptor. If 0 or omitted, the cost is 1. */
+  /** The rate limit quota charged for each Envoy descriptor. If 0 or omitted, the cost is 1. */
   "hitsAddend"?: number
 }
 
@@ -655,40 +655,40 @@ export type DescriptorStatus = {
   "code": "OK" | "OVER_LIMIT"
   "currentLimit"?: CurrentLimit
   "limitRemaining"?: number
-  /** The time until more quota is available, in seconds, such as `0.1s`. */
+  /** The time until more rate limit quota is available, in seconds, such as `0.1s`. */
   "durationUntilReset"?: string
 }
 
 /** Envoy's RateLimitResponse message as JSON. */
 export type RateLimitResponse = {
   "overallCode": "OK" | "OVER_LIMIT"
-  /** One status per descriptor, in request order. */
+  /** One rate limit status per Envoy descriptor, in request order. */
   "statuses": (DescriptorStatus)[]
 }
 
 /** The settings of a counter namespace. */
 export type CounterSettings = {
-  /** If true, time windows are tracked for every counter in the namespace, starting with its first increment. */
+  /** If true, totals for recent time windows, such as the last 5 minutes, are tracked for every counter in the namespace, starting with its first increment. */
   "windows"?: boolean
-  /** The IANA time zone for day boundaries in time windows. Default: UTC. */
+  /** The IANA time zone for day boundaries in the time windows of counters. Default: UTC. */
   "zone"?: string
   /** Counters that have not changed for this duration, such as `30d`, are deleted. */
   "ttl"?: string
-  /** The minimum time to keep the increment history that a recount needs, such as `30d`. */
+  /** The minimum time to keep the increment history of counters, such as `30d`. A recount uses this history to verify counter values. */
   "history_retention"?: string
 }
 
 export type CounterNamespace = {
-  /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+  /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
   "name": string
   /** The number of counters in the namespace. */
   "counters": number
   "settings"?: CounterSettings
 }
 
-/** A page of namespaces, including those that have settings but no counters. */
+/** A page of counter namespaces, including those that have settings but no counters. */
 export type NamespacePage = {
-  /** The namespaces, sorted by name. */
+  /** The counter namespaces, sorted by name. */
   "namespaces": (CounterNamespace)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
@@ -698,31 +698,31 @@ export type NamespacePage = {
 export type Increment = {
   /** The counter name. */
   "name": string
-  /** The amount to add, which can be negative. Send a number of more than 15 digits as a string. Default: 1. */
+  /** The amount to add to the counter, which can be negative. Send a number of more than 15 digits as a string. Default: 1. */
   "by"?: number | string
-  /** If true, the response includes the new value. */
+  /** If true, the response includes the counter's new value. */
   "get"?: boolean
 }
 
-/** One increment or an array of increments. */
+/** One counter increment or an array of increments. */
 export type Increments = Increment | (Increment)[]
 
-/** The result of one increment. */
+/** The result of one counter increment. */
 export type IncrementResult = {
   /** The counter name. */
   "name": string
-  /** The new value. Present only if the request set `get`. */
+  /** The counter's new value. Present only if the increment had `get: true`. */
   "value"?: string
-  /** Why the increment was not applied. Used only in batch responses. */
+  /** Why the counter increment was not applied. Used only in batch responses. */
   "error"?: string
 }
 
-/** The results of a batch, in request order. */
+/** The results of a batch of counter increments, in request order. */
 export type BatchIncrementResponse = {
   "results": (IncrementResult)[]
 }
 
-/** The increment was applied, or the batch was processed. In a batch, check each result for `error`. */
+/** The counter increment was applied, or the batch was processed. In a batch, check each result for `error`. */
 export type IncrementResponse = IncrementResult | BatchIncrementResponse
 
 /** A counter and its value. */
@@ -741,11 +741,11 @@ export type CounterPage = {
   "next": string | null
 }
 
-/** The amount added in the requested time window. */
+/** The amount added to the counter in the requested time window. */
 export type WindowSum = {
-  /** The amount added since `since_ms`. */
+  /** The amount added to the counter since the start of the time window (`since_ms`). */
   "value": string
-  /** The start of the window, in milliseconds since the Unix epoch. */
+  /** The start of the counter's time window, in milliseconds since the Unix epoch. */
   "since_ms": number
 }
 
@@ -756,75 +756,75 @@ export type CounterDetails = {
   /** A signed 64-bit integer, encoded as a string because many JSON parsers lose precision above 2^53. */
   "value": string
   "window"?: WindowSum
-  /** For a counter fed by a topic: one offset per partition. All records before that offset have been counted. */
+  /** For a counter that counts the records of a topic: one offset per partition. All records before that offset have been counted. */
   "as_of_offset"?: (number)[]
-  /** For a counter fed by a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
+  /** For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
   "lag_ms"?: number | null
 }
 
-/** The elements were added. */
+/** The elements were added to the counter's distinct count. */
 export type UniquesUpdateResult = {
   /** The counter name. */
   "name": string
-  /** False if the elements did not change the sketch, which usually means that all were added before. */
+  /** False if the elements did not change the counter's HyperLogLog sketch, which usually means that all were added before. */
   "changed": boolean
 }
 
-/** The distinct count for the requested time window. */
+/** The number of distinct elements added to the counter in the requested time window. */
 export type UniquesWindow = {
-  /** The estimated number of distinct elements added since `since_ms`, with a standard error of about 1.6%. */
+  /** The estimated number of distinct elements added to the counter since the start of the time window (`since_ms`), with a standard error of about 1.6%. */
   "uniques": number
-  /** The start of the window, in milliseconds since the Unix epoch. */
+  /** The start of the counter's time window, in milliseconds since the Unix epoch. */
   "since_ms": number
 }
 
-/** The estimated number of distinct elements. */
+/** The estimated number of distinct elements added to a counter. */
 export type Uniques = {
   /** The counter name. */
   "name": string
-  /** The estimated number of distinct elements: nearly exact up to 3,000, with a standard error of about 0.8% above that. */
+  /** The estimated number of distinct elements added to the counter: nearly exact up to 3,000, with a standard error of about 0.8% above that. */
   "uniques": number
   "window"?: UniquesWindow
-  /** For a counter fed by a topic: one offset per partition. All records before that offset have been counted. */
+  /** For a counter that counts the records of a topic: one offset per partition. All records before that offset have been counted. */
   "as_of_offset"?: (number)[]
-  /** For a counter fed by a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
+  /** For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
   "lag_ms"?: number | null
 }
 
 export type WeightedItem = {
-  /** The item: a string without control characters. */
+  /** An item in a counter's top-k list, such as a search term: a string without control characters. */
   "item": string
-  /** The number of occurrences to add. Default: 1. */
+  /** The number of occurrences of the item to add to the top-k list. Default: 1. */
   "by"?: number
 }
 
-/** An item to count once, or an object with an item and its number of occurrences. */
+/** An item to count once in a counter's top-k list, or an object with an item and its number of occurrences. */
 export type TopItemInput = string | WeightedItem
 
-/** The data was added to the counter. */
+/** The items or values were added to the counter's top-k list or quantile sketch. */
 export type SketchUpdateResult = {
   /** The counter name. */
   "name": string
 }
 
 export type TopItem = {
-  /** The item: a string without control characters. */
+  /** An item in a counter's top-k list, such as a search term: a string without control characters. */
   "item": string
-  /** The number of occurrences, as an upper bound. */
+  /** The number of occurrences of the top-k item, as an upper bound. */
   "count": number
-  /** The maximum amount by which `count` overestimates the true count. */
+  /** The maximum amount by which `count` overestimates the true count of the top-k item. */
   "error": number
 }
 
-/** The most frequent items. */
+/** The most frequent items in a counter's top-k list. */
 export type TopItems = {
   /** The counter name. */
   "name": string
-  /** The items, most frequent first. */
+  /** The counter's top-k items, most frequent first. */
   "top": (TopItem)[]
-  /** For a counter fed by a topic: one offset per partition. All records before that offset have been counted. */
+  /** For a counter that counts the records of a topic: one offset per partition. All records before that offset have been counted. */
   "as_of_offset"?: (number)[]
-  /** For a counter fed by a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
+  /** For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
   "lag_ms"?: number | null
 }
 
@@ -835,50 +835,50 @@ export type Quantile = {
   "value": number | null
 }
 
-/** The requested quantiles. */
+/** The requested quantiles of the values recorded in a counter. */
 export type Quantiles = {
   /** The counter name. */
   "name": string
-  /** The number of values added. */
+  /** The number of values added to the counter's quantile sketch. */
   "count": number
   /** The quantiles, in request order. */
   "quantiles": (Quantile)[]
-  /** For a counter fed by a topic: one offset per partition. All records before that offset have been counted. */
+  /** For a counter that counts the records of a topic: one offset per partition. All records before that offset have been counted. */
   "as_of_offset"?: (number)[]
-  /** For a counter fed by a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
+  /** For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
   "lag_ms"?: number | null
 }
 
-/** One cluster's contribution to a counter. */
+/** One cluster's contribution to a counter that several clusters increment. */
 export type CounterPart = {
-  /** Increases when the counter is reset. A part with a higher epoch replaces the earlier part. */
+  /** Increases when the counter is reset. In a merge, a cluster's contribution with a higher epoch replaces its earlier one. */
   "epoch": number
-  /** The sum of all positive increments. */
+  /** The sum of all positive increments that one cluster made to the counter. */
   "up": string
-  /** The sum of all negative increments, as an absolute value. */
+  /** The sum of all negative increments that one cluster made to the counter, as an absolute value. */
   "down": string
 }
 
-/** Each cluster's contribution to the counter. */
+/** Each cluster's contribution to a counter that several clusters increment. */
 export type CounterParts = {
   /** The counter name. */
   "name": string
   "own": CounterPart
-  /** The contributions merged from other clusters, by origin name. */
+  /** The contributions to this counter that were merged from other clusters, by cluster name (`origin`). */
   "imported": {
     [name: string]: CounterPart
   }
 }
 
-/** The `own` part of the counter in another cluster, with that cluster's name. */
+/** Another cluster's contribution to the counter (`own` in its response to `getCounterParts`), with that cluster's name. */
 export type ImportedPart = {
-  /** Your name for the source cluster. Use the same name in every merge. */
+  /** Your name for the cluster whose counter contribution you are merging. Use the same name in every merge. */
   "origin": string
-  /** Increases when the counter is reset. A part with a higher epoch replaces the earlier part. */
+  /** Increases when the counter is reset. In a merge, a cluster's contribution with a higher epoch replaces its earlier one. */
   "epoch": number
-  /** The sum of all positive increments. */
+  /** The sum of all positive increments that one cluster made to the counter. */
   "up": string
-  /** The sum of all negative increments, as an absolute value. */
+  /** The sum of all negative increments that one cluster made to the counter, as an absolute value. */
   "down": string
 }
 
@@ -890,13 +890,13 @@ export type LockHolder = {
   "owner": string
   /** Extra information about the lock holder for other clients, such as its address. */
   "data": string
-  /** The maximum number of concurrent holders, including this one. A value above 1 makes the lock a semaphore. */
+  /** The maximum number of concurrent holders of the lock, including the caller. A value above 1 makes the lock a semaphore. */
   "limit": number
   /** The lease duration in milliseconds. The lock expires unless it is renewed within this time. */
   "ttl_ms": number
   /** How long the lock stays unavailable after its lease expires, in milliseconds. Does not apply after a release. */
   "delay_ms": number
-  /** The milliseconds until the lease expires, unless it is renewed. */
+  /** The milliseconds until the lease on the lock expires, unless it is renewed. */
   "expires_in_ms": number
 }
 
@@ -904,7 +904,7 @@ export type LockHolder = {
 export type Lock = {
   /** The lock name: up to 200 letters, digits, dots, hyphens and underscores. */
   "name": string
-  /** The current holders, oldest first. Empty if the lock is free. */
+  /** The current holders of the lock, oldest first. Empty if the lock is free. */
   "holders": (LockHolder)[]
   /** The number of requests waiting for the lock. */
   "waiting": number
@@ -928,7 +928,7 @@ export type LockRequest = {
   "ttl_ms"?: number
   /** How long the lock stays unavailable after its lease expires, in milliseconds. Does not apply after a release. */
   "delay_ms"?: number
-  /** The maximum number of concurrent holders, including this one. A value above 1 makes the lock a semaphore. */
+  /** The maximum number of concurrent holders of the lock, including the caller. A value above 1 makes the lock a semaphore. */
   "limit"?: number
   /** How long to wait if the lock is held, in milliseconds. With 0, the request fails at once. */
   "wait_ms"?: number
@@ -940,7 +940,7 @@ export type HeldLock = {
   "name": string
   /** The fencing token. It is larger than every token previously issued for this lock. */
   "token": number
-  /** The milliseconds until the lease expires, unless it is renewed. */
+  /** The milliseconds until the lease on the lock expires, unless it is renewed. */
   "expires_in_ms": number
 }
 
@@ -952,7 +952,7 @@ export type ReleasedLock = {
   "token": number
 }
 
-/** The fencing token of the lease to renew. */
+/** The fencing token of the lock lease to renew. */
 export type LockRenewal = {
   /** The fencing token. It is larger than every token previously issued for this lock. */
   "token": number
@@ -960,19 +960,19 @@ export type LockRenewal = {
 
 /** A delayed record that has not been delivered yet. */
 export type DelayedRecord = {
-  /** The record's `schedule-id` header. If it has none, its partition and offset, such as `0-17`. */
+  /** The ID of a delayed record: its `schedule-id` header. If it has none, its partition and offset, such as `0-17`. */
   "schedule_id": string
   "partition": number
   "offset": number
-  /** When the record is due for delivery. */
+  /** When the delayed record is due for delivery. */
   "scheduled_for": string
 }
 
 /** A page of pending delayed records. */
 export type DelayedPage = {
-  /** The total number of pending records in the delay topic. */
+  /** The total number of delayed records in the topic that are waiting for their delivery time. */
   "waiting": number
-  /** The pending records, sorted by partition and offset. */
+  /** The pending delayed records, sorted by partition and offset. */
   "records": (DelayedRecord)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
@@ -980,53 +980,53 @@ export type DelayedPage = {
 
 /** The delayed record was cancelled and will not be delivered. */
 export type CancelledRecord = {
-  /** The record's `schedule-id` header. If it has none, its partition and offset, such as `0-17`. */
+  /** The ID of a delayed record: its `schedule-id` header. If it has none, its partition and offset, such as `0-17`. */
   "schedule_id": string
 }
 
-/** How to handle runs that were missed because no broker was available. */
+/** How to handle schedule runs that were missed because no broker was available. */
 export type Misfire = {
-  /** Which missed runs to catch up on: the latest (`fire_once`), all (`fire_all`), those within `window_ms` (`window`) or none (`skip`). Default: `fire_once`. */
+  /** Which missed schedule runs to catch up on: the latest (`fire_once`), all (`fire_all`), those within `window_ms` (`window`) or none (`skip`). Default: `fire_once`. */
   "policy"?: "fire_once" | "fire_all" | "skip" | "window"
-  /** With the `window` policy, catch up only on runs that are at most this many milliseconds late. Default: one year. */
+  /** With the `window` misfire policy, catch up only on missed schedule runs that are at most this many milliseconds late. Default: one year. */
   "window_ms"?: number
-  /** The maximum number of missed runs to catch up on. The most recent are chosen. Default: 100. */
+  /** The maximum number of missed schedule runs to catch up on. The most recent are chosen. Default: 100. */
   "max"?: number
 }
 
-/** What each run does. Set exactly one of `topic`, `webhook` and `worker`. */
+/** What each run of the schedule does. Set exactly one of `topic`, `webhook` and `worker`. */
 export type ScheduleTarget = {
-  /** The topic that each run writes a record to. */
+  /** The topic that each run of the schedule writes a record to. */
   "topic"?: string
-  /** The name of the webhook that each run sends a record to. */
+  /** The name of the webhook that each run of the schedule sends a record to. */
   "webhook"?: string
-  /** The worker name. Each run is leased to one of the workers that poll under this name. */
+  /** The name of a group of worker processes. Each run of the schedule is leased to one of the workers that poll under this name. */
   "worker"?: string
-  /** With `topic`, requires the record's consumer to complete or renew the run within this many milliseconds. Otherwise the run is retried and the record is written again. */
+  /** For a schedule that writes to a `topic`: requires the consumer of each record to complete or renew the run within this many milliseconds. Otherwise the run is retried and the record is written again. */
   "lease_ms"?: number
   "key"?: string | null
   "value"?: string | null
-  /** Record headers, in addition to those that the scheduler adds, such as `run-id`. */
+  /** Headers for the record that each schedule run writes, in addition to those that the scheduler adds, such as `run-id`. */
   "headers"?: {
     [name: string]: string
   }
 }
 
-/** The retry policy for failed runs. Requires a target with `worker` or `lease_ms`. */
+/** The retry policy for failed schedule runs. Requires a target with `worker` or `lease_ms`, because only those runs report an outcome. */
 export type Retry = {
-  /** The maximum number of attempts per run, including the first. Default: 3. */
+  /** The maximum number of attempts per schedule run, including the first. Default: 3. */
   "attempts"?: number
-  /** The delay before the first retry, in milliseconds. It doubles with each retry. Default: 10 seconds. */
+  /** The delay before the first retry of a failed schedule run, in milliseconds. It doubles with each retry. Default: 10 seconds. */
   "delay_ms"?: number
-  /** The maximum delay between retries, in milliseconds. Default: 1 hour. */
+  /** The maximum delay between retries of a failed schedule run, in milliseconds. Default: 1 hour. */
   "delay_max_ms"?: number
 }
 
-/** A schedule that must run first, and its required outcome. */
+/** A schedule that must run before this one, and its required outcome. */
 export type Dependency = {
   /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
   "id": string
-  /** The required outcome of the run of that schedule; `completion` accepts success or failure. Default: `success`. */
+  /** The outcome that the upstream schedule's run must have before this schedule runs; `completion` accepts success or failure. Default: `success`. */
   "on"?: "success" | "failure" | "completion"
 }
 
@@ -1039,19 +1039,19 @@ export type Dependencies = {
 /** The current state of a schedule and its run counts. */
 export type ScheduleState = {
   "paused": boolean
-  /** The scheduled time of the next run, or null if there is none. */
+  /** The scheduled time of the schedule's next run, or null if there is none. */
   "next": string | null
-  /** When the next run will fire: `next` plus jitter. */
+  /** When the schedule's next run will fire: its scheduled time (`next`) plus jitter. */
   "due": string | null
-  /** The scheduled time of the most recent run, or null if there was none. */
+  /** The scheduled time of the schedule's most recent run, or null if there was none. */
   "last": string | null
-  /** The number of runs so far. */
+  /** The number of times the schedule has run so far. */
   "runs": number
-  /** The number of runs skipped by the misfire policy or the overlap policy. */
+  /** The number of schedule runs skipped because they were late (misfire policy) or the previous run was unfinished (overlap policy). */
   "missed": number
-  /** The next scheduled time that the current backfill will run, or null if no backfill is in progress. */
+  /** The next scheduled time that the schedule's current backfill (a run for each time in a past range) will run, or null if no backfill is in progress. */
   "backfill": string | null
-  /** Why a due run cannot fire, such as a deleted target topic. Null if the schedule is not blocked. */
+  /** Why a due schedule run cannot fire, such as a deleted target topic. Null if the schedule is not blocked. */
   "blocked_reason": string | null
 }
 
@@ -1059,13 +1059,13 @@ export type ScheduleState = {
 export type Schedule = {
   /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
   "id": string
-  /** A cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`. */
+  /** When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`. */
   "pattern": string
-  /** The IANA time zone of the pattern, such as `Europe/Berlin`. Default: UTC. */
+  /** The IANA time zone of the schedule's cron pattern, such as `Europe/Berlin`. Default: UTC. */
   "zone"?: string
-  /** How to handle run times that a daylight saving time change skips or repeats. Default: `vixie`. */
+  /** How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron). */
   "dst"?: "vixie" | "skip" | "literal"
-  /** Delays each run by a pseudo-random amount of less than this many milliseconds. */
+  /** Delays each run of the schedule by a pseudo-random amount of less than this many milliseconds. */
   "jitter_ms"?: number
   /** Cron patterns and dates on which the schedule does not run. */
   "exclude"?: (string)[]
@@ -1073,19 +1073,19 @@ export type Schedule = {
   "start"?: string
   /** The schedule does not run at or after this time. */
   "end"?: string
-  /** The maximum number of runs, counted from `start`. */
+  /** The maximum number of runs of the schedule, counted from its `start` time. */
   "limit"?: number
   "misfire"?: Misfire
   "target": ScheduleTarget
-  /** What to do if a run is due while the previous run is unfinished. Default: `skip`. */
+  /** What to do if a schedule run is due while the previous run is unfinished. Default: `skip`. */
   "overlap"?: "skip" | "buffer_one" | "buffer_all" | "cancel_other" | "terminate_other" | "allow_all"
-  /** Workers receive runs with a higher priority first. Default: 0. */
+  /** Workers receive schedule runs with a higher priority first. Default: 0. */
   "priority"?: number
   "retry"?: Retry
-  /** A run fails if it has not finished this many milliseconds after it became available to workers, including retries. */
+  /** A schedule run fails if it has not finished this many milliseconds after it became available to workers, including retries. */
   "deadline_ms"?: number
   "depends_on"?: Dependencies
-  /** The dead-letter topic for runs that fail permanently. */
+  /** The dead-letter topic for schedule runs that fail permanently. */
   "dead_letter"?: string
   "state": ScheduleState
 }
@@ -1102,13 +1102,13 @@ export type SchedulePage = {
 export type ScheduleBatchItem = {
   /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
   "id": string
-  /** A cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`. */
+  /** When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`. */
   "pattern": string
-  /** The IANA time zone of the pattern, such as `Europe/Berlin`. Default: UTC. */
+  /** The IANA time zone of the schedule's cron pattern, such as `Europe/Berlin`. Default: UTC. */
   "zone"?: string
-  /** How to handle run times that a daylight saving time change skips or repeats. Default: `vixie`. */
+  /** How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron). */
   "dst"?: "vixie" | "skip" | "literal"
-  /** Delays each run by a pseudo-random amount of less than this many milliseconds. */
+  /** Delays each run of the schedule by a pseudo-random amount of less than this many milliseconds. */
   "jitter_ms"?: number
   /** Cron patterns and dates on which the schedule does not run. */
   "exclude"?: (string)[]
@@ -1116,19 +1116,19 @@ export type ScheduleBatchItem = {
   "start"?: string
   /** The schedule does not run at or after this time. */
   "end"?: string
-  /** The maximum number of runs, counted from `start`. */
+  /** The maximum number of runs of the schedule, counted from its `start` time. */
   "limit"?: number
   "misfire"?: Misfire
   "target": ScheduleTarget
-  /** What to do if a run is due while the previous run is unfinished. Default: `skip`. */
+  /** What to do if a schedule run is due while the previous run is unfinished. Default: `skip`. */
   "overlap"?: "skip" | "buffer_one" | "buffer_all" | "cancel_other" | "terminate_other" | "allow_all"
-  /** Workers receive runs with a higher priority first. Default: 0. */
+  /** Workers receive schedule runs with a higher priority first. Default: 0. */
   "priority"?: number
   "retry"?: Retry
-  /** A run fails if it has not finished this many milliseconds after it became available to workers, including retries. */
+  /** A schedule run fails if it has not finished this many milliseconds after it became available to workers, including retries. */
   "deadline_ms"?: number
   "depends_on"?: Dependencies
-  /** The dead-letter topic for runs that fail permanently. */
+  /** The dead-letter topic for schedule runs that fail permanently. */
   "dead_letter"?: string
   /** Ignored. Accepted so that you can send back a schedule exactly as you read it. */
   "state"?: {
@@ -1150,13 +1150,13 @@ export type Schedules = {
 export type NewSchedule = {
   /** Ignored. The schedule name is taken from the path. */
   "id"?: string
-  /** A cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`. */
+  /** When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`. */
   "pattern": string
-  /** The IANA time zone of the pattern, such as `Europe/Berlin`. Default: UTC. */
+  /** The IANA time zone of the schedule's cron pattern, such as `Europe/Berlin`. Default: UTC. */
   "zone"?: string
-  /** How to handle run times that a daylight saving time change skips or repeats. Default: `vixie`. */
+  /** How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron). */
   "dst"?: "vixie" | "skip" | "literal"
-  /** Delays each run by a pseudo-random amount of less than this many milliseconds. */
+  /** Delays each run of the schedule by a pseudo-random amount of less than this many milliseconds. */
   "jitter_ms"?: number
   /** Cron patterns and dates on which the schedule does not run. */
   "exclude"?: (string)[]
@@ -1164,19 +1164,19 @@ export type NewSchedule = {
   "start"?: string
   /** The schedule does not run at or after this time. */
   "end"?: string
-  /** The maximum number of runs, counted from `start`. */
+  /** The maximum number of runs of the schedule, counted from its `start` time. */
   "limit"?: number
   "misfire"?: Misfire
   "target": ScheduleTarget
-  /** What to do if a run is due while the previous run is unfinished. Default: `skip`. */
+  /** What to do if a schedule run is due while the previous run is unfinished. Default: `skip`. */
   "overlap"?: "skip" | "buffer_one" | "buffer_all" | "cancel_other" | "terminate_other" | "allow_all"
-  /** Workers receive runs with a higher priority first. Default: 0. */
+  /** Workers receive schedule runs with a higher priority first. Default: 0. */
   "priority"?: number
   "retry"?: Retry
-  /** A run fails if it has not finished this many milliseconds after it became available to workers, including retries. */
+  /** A schedule run fails if it has not finished this many milliseconds after it became available to workers, including retries. */
   "deadline_ms"?: number
   "depends_on"?: Dependencies
-  /** The dead-letter topic for runs that fail permanently. */
+  /** The dead-letter topic for schedule runs that fail permanently. */
   "dead_letter"?: string
   /** Ignored. Accepted so that you can send back a schedule exactly as you read it. */
   "state"?: {
@@ -1189,7 +1189,7 @@ export type NextRun = {
   "run_id": string
   /** An RFC 3339 timestamp, such as `2026-12-24T18:00:00Z`. */
   "scheduled_for": string
-  /** When the run will fire: `scheduled_for` plus jitter. */
+  /** When the schedule run will fire: `scheduled_for` plus jitter. */
   "due": string
 }
 
@@ -1198,23 +1198,23 @@ export type NextRuns = {
   "runs": (NextRun)[]
 }
 
-/** The run that was triggered. */
+/** The schedule run that was triggered manually. */
 export type TriggeredRun = {
-  /** The run ID. It is also in the `run-id` header of the record. */
+  /** The ID of the schedule run. It is also in the `run-id` header of the record that the run writes. */
   "run_id": string
 }
 
 /** The past time range to run a schedule for. */
 export type Backfill = {
-  /** The start of the time range, inclusive. */
+  /** The start of the time range to backfill with schedule runs, inclusive. */
   "start": string
-  /** The end of the time range, exclusive. A future time is treated as now. */
+  /** The end of the time range to backfill with schedule runs, exclusive. A future time is treated as now. */
   "end": string
 }
 
-/** The backfill was started. */
+/** The backfill was started: the schedule runs once for each of its times in the past range. */
 export type BackfillResult = {
-  /** The number of runs in the backfill. */
+  /** The number of schedule runs in the backfill. */
   "runs": number
 }
 
@@ -1223,179 +1223,179 @@ export type Run = {
   "run_id": string
   /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
   "schedule_id": string
-  /** The scheduled time of the run. */
+  /** The time for which the schedule run was planned. */
   "scheduled_for": string
   /** When the scheduler fired the run. */
   "fired_at": string
   "state": "buffered" | "available" | "running" | "retrying" | "completed" | "failed" | "cancelled"
-  /** When the run finished, or null if it is unfinished. */
+  /** When the schedule run finished, or null if it is unfinished. */
   "ended_at": string | null
-  /** The number of attempts started so far. */
+  /** The number of attempts at the schedule run started so far. */
   "attempt": number
-  /** The worker that holds, or last held, the lease on the run. */
+  /** The worker that holds, or last held, the lease on the schedule run. */
   "owner": string
-  /** The error from the most recent failed attempt, or null. */
+  /** The error from the most recent failed attempt at the schedule run, or null. */
   "error": string | null
-  /** True if the run is being cancelled and its worker should stop. */
+  /** True if the schedule run is being cancelled and its worker should stop. */
   "stopping": boolean
 }
 
-/** A page of runs. */
+/** A page of schedule runs. */
 export type RunPage = {
-  /** The runs, sorted by schedule name and then newest first. */
+  /** The schedule runs, sorted by schedule name and then newest first. */
   "runs": (Run)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
 }
 
-/** A worker's request to lease the next available run. */
+/** A worker's request to lease the next available schedule run. */
 export type TakeRunRequest = {
-  /** A name for this worker process, such as its host name. Shown in run listings. */
+  /** A name for this worker process, such as its host name. Shown in lists of schedule runs. */
   "owner"?: string
-  /** The lease duration in milliseconds. The attempt fails unless the worker renews or finishes the run within this time. */
+  /** The lease duration in milliseconds. The attempt fails unless the worker renews or finishes the schedule run within this time. */
   "lease_ms"?: number
-  /** How long to wait if no run is available, in milliseconds. */
+  /** How long to wait if no schedule run is available, in milliseconds. */
   "wait_ms"?: number
 }
 
-/** The run that is now leased to the worker, or null if no run is available. */
+/** The schedule run that is now leased to the worker, or null if no run is available. */
 export type LeasedRun = {
   "run_id": string
   "schedule_id": string
-  /** The scheduled time of the run. */
+  /** The time for which the schedule run was planned. */
   "scheduled_for": string
-  /** The attempt number, starting at 1. */
+  /** The number of this attempt at the schedule run, starting at 1. */
   "attempt": number
-  /** The fencing token of the lease on the run. Each new lease has a larger token. */
+  /** The fencing token of a worker's lease on a schedule run. Each new lease has a larger token. */
   "token": number
-  /** The input for the run: `target.value` of the schedule. */
+  /** The input for the schedule run: `target.value` of the schedule. */
   "value": string | null
   "headers": {
     [name: string]: string
   }
 } | null
 
-/** The leased run, or `"run": null` if no run became available within `wait_ms`. */
+/** The schedule run leased to the worker, or `"run": null` if no run became available within `wait_ms`. */
 export type TakeRunResponse = {
   "run": LeasedRun
 }
 
-/** The token that the worker received with its lease on the run. */
+/** The fencing token that the worker received with its lease on the schedule run. */
 export type RunToken = {
-  /** The fencing token of the lease on the run. Each new lease has a larger token. */
+  /** The fencing token of a worker's lease on a schedule run. Each new lease has a larger token. */
   "token": number
 }
 
-/** The worker's lease token and a description of the failure. */
+/** The fencing token of the worker's lease on the schedule run, and a description of the failure. */
 export type RunFailure = {
-  /** The fencing token of the lease on the run. Each new lease has a larger token. */
+  /** The fencing token of a worker's lease on a schedule run. Each new lease has a larger token. */
   "token": number
   "error"?: string
 }
 
-/** A filter condition on either a record header or a JSON path. All of its operators must match. A path condition never matches a record that is not JSON or is larger than 1 MiB. */
+/** A webhook filter condition on either a record header or a JSON path. All of its operators must match. A path condition never matches a record that is not JSON or is larger than 1 MiB. */
 export type WebhookCondition = {
-  /** The record header to test. If the header is repeated, the last value is used. */
+  /** The record header that the webhook filter tests. If the header is repeated, the last value is used. */
   "header"?: string
-  /** The JSON path of the field to test in the record value, such as `$.data.items[0].id`. */
+  /** The JSON path of the field that the webhook filter tests in the record value, such as `$.data.items[0].id`. */
   "path"?: string
-  /** Matches if the value equals one of these values. */
+  /** The webhook filter matches if the header or field equals one of these values. */
   "in"?: (unknown)[]
-  /** Matches if the value is missing or equals none of these values. */
+  /** The webhook filter matches if the header or field is missing or equals none of these values. */
   "not_in"?: (unknown)[]
-  /** If true, matches when the header or field is present. If false, matches when it is missing. */
+  /** If true, the webhook filter matches when the header or field is present. If false, matches when it is missing. */
   "exists"?: boolean
-  /** Matches if the value is a string that starts with this prefix. */
+  /** The webhook filter matches if the header or field is a string that starts with this prefix. */
   "prefix"?: string
-  /** Matches if the value is a number or numeric string greater than or equal to this number. */
+  /** The webhook filter matches if the header or field is a number or numeric string greater than or equal to this number. */
   "at_least"?: number
-  /** Matches if the value is a number or numeric string less than or equal to this number. */
+  /** The webhook filter matches if the header or field is a number or numeric string less than or equal to this number. */
   "at_most"?: number
 }
 
-/** Limits the rate of requests to the receiver. Waiting for the limit does not count as an attempt. */
+/** Limits the rate of requests to the webhook receiver. Waiting for the limit does not count as a delivery attempt. */
 export type WebhookRateLimit = {
-  /** The maximum number of requests per window. */
+  /** The maximum number of webhook requests per rate limit window. */
   "limit": number
-  /** The window duration, such as `1s` or `1m`. */
+  /** The duration of the webhook's rate limit window, such as `1s` or `1m`. */
   "window": string
-  /** The rate-limiting algorithm. Default: `token_bucket`. */
+  /** The rate-limiting algorithm for webhook requests. Default: `token_bucket`. */
   "algorithm"?: "token_bucket" | "gcra" | "fixed_window" | "sliding_log" | "sliding_counter" | "leaky_bucket" | "sliding_window"
-  /** The maximum number of requests sent in one burst. */
+  /** The maximum number of webhook requests sent in one burst. */
   "burst"?: number
-  /** The time zone for a calendar window such as `day`. */
+  /** The time zone for a calendar rate limit window such as `day`. */
   "zone"?: string
-  /** The number of sub-windows that `sliding_counter` uses. */
+  /** The number of sub-windows that the `sliding_counter` rate-limiting algorithm uses. */
   "parts"?: number
-  /** How `sliding_counter` counts its oldest sub-window: `interpolate` or `conservative`. */
+  /** How the `sliding_counter` rate-limiting algorithm counts its oldest sub-window: `interpolate` or `conservative`. */
   "rounding"?: string
 }
 
-/** The retry schedule for failed deliveries. A `Retry-After` response header can lengthen a delay. */
+/** The retry schedule for failed webhook deliveries. A `Retry-After` response header can lengthen a delay. */
 export type WebhookRetry = {
-  /** The delay before each retry, in milliseconds. The number of entries is the number of retries. Overrides `profile`. */
+  /** The delay before each retry of a webhook delivery, in milliseconds. The number of entries is the number of retries. Overrides the predefined schedule in `profile`. */
   "schedule_ms"?: (number)[]
-  /** A predefined retry schedule. `short` waits 1, 2, 4, 8 and 16 seconds. `long` waits 5 seconds, 5 minutes, 30 minutes, then 2, 5, 10 and 10 hours. Default: `short`. */
+  /** A predefined retry schedule for failed webhook deliveries. `short` waits 1, 2, 4, 8 and 16 seconds. `long` waits 5 seconds, 5 minutes, 30 minutes, then 2, 5, 10 and 10 hours. Default: `short`. */
   "profile"?: "short" | "long"
-  /** The largest fraction by which each retry delay is randomly shortened or lengthened. Use 0 for exact delays. Default: 0.2. */
+  /** The largest fraction by which each webhook retry delay is randomly shortened or lengthened. Use 0 for exact delays. Default: 0.2. */
   "jitter"?: number
 }
 
-/** Circuit breaker settings. Set to null to turn the circuit breaker off. */
+/** Settings for the circuit breaker, which stops requests to a failing webhook receiver. Set to null to turn the circuit breaker off. */
 export type WebhookBreaker = {
-  /** The fraction of recent requests that must fail to open the circuit breaker. Default: 0.5. */
+  /** The fraction of recent webhook requests that must fail to open the circuit breaker. Default: 0.5. */
   "failure_ratio"?: number
-  /** The number of recent requests used to calculate the failure ratio. Default: 20. */
+  /** The number of recent webhook requests from which the circuit breaker calculates the failure ratio. Default: 20. */
   "window"?: number
-  /** The minimum number of requests before the circuit breaker can open. This many consecutive failures always open it. Capped at `window`. Default: 10. */
+  /** The minimum number of webhook requests before the circuit breaker can open. This many consecutive failures always open it. Capped at `window`, the number of recent requests it tracks. Default: 10. */
   "min_requests"?: number
-  /** How long the circuit breaker stays open before a probe request, in milliseconds. The time doubles after each failed probe, up to ten times this value. Default: 30 seconds. */
+  /** How long the webhook's circuit breaker stays open before a probe request, in milliseconds. The time doubles after each failed probe, up to ten times this value. Default: 30 seconds. */
   "open_ms"?: number
 } | null
 
-/** TLS settings for a receiver that requires a client certificate or uses a private CA. */
+/** TLS settings for a webhook receiver that requires a client certificate or uses a private CA. */
 export type WebhookTls = {
-  /** The client certificate for mutual TLS, in PEM format. */
+  /** The client certificate for mutual TLS with the webhook receiver, in PEM format. */
   "certificate"?: string
-  /** The private key of the client certificate, in PEM format. It is never returned. If you omit it in an update and the certificate is unchanged, the stored key is kept. */
+  /** The private key of the webhook's client certificate, in PEM format. It is never returned. If you omit it in an update and the certificate is unchanged, the stored key is kept. */
   "key"?: string
-  /** The CA certificates that verify the receiver's certificate, in PEM format. They replace the default trusted CAs. */
+  /** The CA certificates that verify the webhook receiver's certificate, in PEM format. They replace the default trusted CAs. */
   "ca"?: string
 }
 
-/** A secret that signs deliveries. */
+/** A secret that signs webhook deliveries. */
 export type WebhookSecret = {
-  /** The last four characters of the secret. */
+  /** The last four characters of the webhook signing secret. */
   "ends_with": string
-  /** When the secret expires, or null for the current secret. */
+  /** When this webhook signing secret expires after a rotation, or null for the current secret. */
   "until": string | null
-  /** The public key (`whpk_...`) that verifies signatures from an Ed25519 secret (`whsk_...`). Omitted in list and batch responses. */
+  /** The public key (`whpk_...`) that verifies webhook signatures from an Ed25519 secret (`whsk_...`). Omitted in list and batch responses. */
   "public_key"?: string
 }
 
 /** The delivery status and counters of a webhook. */
 export type WebhookState = {
   "status": "active" | "paused" | "disabled"
-  /** Why delivery has stopped: `paused` by a user, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active. */
+  /** Why webhook delivery has stopped: `paused` by a user, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active. */
   "reason": "paused" | "gone" | "failing" | null
   /** When the webhook was paused or disabled, or null while it is active. */
   "since": string | null
-  /** When the current run of failed requests began, or null if the receiver is healthy. */
+  /** When the current streak of failed webhook requests began, or null if the receiver is healthy. */
   "failing_since": string | null
-  /** Subscribed topics that do not exist yet. Once created, they are delivered from their first record. */
+  /** Topics that the webhook subscribes to but that do not exist yet. Once created, they are delivered from their first record. */
   "missing_topics": (string)[]
-  /** The number of records in the subscribed topics that the webhook has not read yet, as of about two seconds ago. Null unless you get a single webhook. */
+  /** The number of records in the subscribed topics that the webhook has not read yet, as of about two seconds ago. Null except in the response to `getWebhook`. */
   "lag": number | null
   "breaker": "closed" | "open" | "half_open" | null
-  /** The number of requests in flight. */
+  /** The number of webhook requests in flight. */
   "in_flight": number
-  /** The number of records that were read and are waiting to be sent or retried. */
+  /** The number of records that the webhook has read and that are waiting to be sent or retried. */
   "waiting": number
-  /** The number of records delivered since the webhook's leader last changed or restarted. */
+  /** The number of records that the webhook delivered since the last failover or restart of the broker that runs it. */
   "delivered": number
-  /** The number of failed attempts since the webhook's leader last changed or restarted. */
+  /** The number of failed delivery attempts since the last failover or restart of the broker that runs the webhook. */
   "failed": number
-  /** The number of records dead-lettered since the webhook's leader last changed or restarted. */
+  /** The number of records that the webhook dead-lettered since the last failover or restart of the broker that runs it. */
   "dead": number
 }
 
@@ -1403,52 +1403,52 @@ export type WebhookState = {
 export type Webhook = {
   /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
   "id": string
-  /** The receiver URL. Each record is sent to it in a POST request. */
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. */
   "url": string
-  /** The topics to deliver records from. If a topic does not exist yet, delivery starts when it is created. */
+  /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
   "topics": (string)[]
   "description"?: string
   /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
   "starts_at"?: "latest" | "earliest"
-  /** Deliver only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
+  /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
   "event_types"?: (string)[]
-  /** Deliver only records that match all of these conditions. Default: all records. */
+  /** The webhook delivers only records that match all of these conditions. Default: all records. */
   "filter"?: (WebhookCondition)[]
-  /** Builds a new JSON body by mapping each field name to a JSON path in the record, such as `{"id": "$.data.id"}`. Missing values are omitted. Default: the whole record value is sent. */
+  /** Builds a new JSON body for the webhook request by mapping each field name to a JSON path in the record, such as `{"id": "$.data.id"}`. Missing values are omitted. Default: the whole record value is sent. */
   "projection"?: {
     [name: string]: string
   }
-  /** The request format and signature scheme. Default: `standard` (Standard Webhooks). */
+  /** The webhook's request format and signature scheme. Default: `standard` (Standard Webhooks). */
   "mode"?: "standard" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
-  /** The request body: `as_is` sends the record value unchanged, and `envelope` wraps it in a JSON object. Default: `as_is`. */
+  /** The webhook request body: `as_is` sends the record value unchanged, and `envelope` wraps it in a JSON object. Default: `as_is`. */
   "body"?: "as_is" | "envelope"
-  /** Extra HTTP headers to send with every request. */
+  /** Extra HTTP headers to send with every webhook request. */
   "headers"?: {
     [name: string]: string
   }
   /** If true, the broker validates the receiver with the CloudEvents OPTIONS handshake when the webhook is created or changed. Requires a CloudEvents mode. */
   "handshake"?: boolean
-  /** The delivery order. With `key` or `partition`, a record is sent only after the previous record of the same key or partition was delivered or dead-lettered. Default: `none`. */
+  /** The webhook's delivery order. With `key` or `partition`, a record is sent only after the previous record of the same key or partition was delivered or dead-lettered. Default: `none`. */
   "ordering"?: "none" | "key" | "partition"
-  /** The maximum number of concurrent requests. Default: 10. */
+  /** The maximum number of concurrent requests to the webhook receiver. Default: 10. */
   "concurrency"?: number
   "rate_limit"?: WebhookRateLimit
-  /** The timeout for each request, including the response, in milliseconds. Default: 15 seconds. */
+  /** The timeout for each webhook request, including the response, in milliseconds. Default: 15 seconds. */
   "timeout_ms"?: number
   "retry"?: WebhookRetry
   "breaker"?: WebhookBreaker
-  /** The maximum number of parked records. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000. */
+  /** The maximum number of records that the webhook may park. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000. */
   "max_parked"?: number
-  /** What happens when `max_parked` is reached: `wait` stops reading new records, and `dead_letter` dead-letters the failing key or partition with the most parked records. Default: `wait`. */
+  /** What happens when a webhook has `max_parked` records waiting for a retry or behind one: `wait` stops reading new records, and `dead_letter` dead-letters the failing key or partition with the most such records. Default: `wait`. */
   "when_parked_full"?: "wait" | "dead_letter"
-  /** The topic for records whose last attempt failed. Default: the source topic name followed by `.dlq`. */
+  /** The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`. */
   "dead_letter"?: string
   /** Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days. */
   "disable_after_ms"?: number | null
   "tls"?: WebhookTls
   /** The signing secret. If you omit it, an existing webhook keeps its secret and a new one gets a generated secret. Only the response to the request that sets a secret includes it. */
   "secret"?: string
-  /** The signing secrets, newest first. */
+  /** The webhook's signing secrets, newest first. */
   "secrets": (WebhookSecret)[]
   "state": WebhookState
 }
@@ -1465,45 +1465,45 @@ export type WebhookPage = {
 export type WebhookBatchItem = {
   /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
   "id": string
-  /** The receiver URL. Each record is sent to it in a POST request. */
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. */
   "url": string
-  /** The topics to deliver records from. If a topic does not exist yet, delivery starts when it is created. */
+  /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
   "topics": (string)[]
   "description"?: string
   /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
   "starts_at"?: "latest" | "earliest"
-  /** Deliver only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
+  /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
   "event_types"?: (string)[]
-  /** Deliver only records that match all of these conditions. Default: all records. */
+  /** The webhook delivers only records that match all of these conditions. Default: all records. */
   "filter"?: (WebhookCondition)[]
-  /** Builds a new JSON body by mapping each field name to a JSON path in the record, such as `{"id": "$.data.id"}`. Missing values are omitted. Default: the whole record value is sent. */
+  /** Builds a new JSON body for the webhook request by mapping each field name to a JSON path in the record, such as `{"id": "$.data.id"}`. Missing values are omitted. Default: the whole record value is sent. */
   "projection"?: {
     [name: string]: string
   }
-  /** The request format and signature scheme. Default: `standard` (Standard Webhooks). */
+  /** The webhook's request format and signature scheme. Default: `standard` (Standard Webhooks). */
   "mode"?: "standard" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
-  /** The request body: `as_is` sends the record value unchanged, and `envelope` wraps it in a JSON object. Default: `as_is`. */
+  /** The webhook request body: `as_is` sends the record value unchanged, and `envelope` wraps it in a JSON object. Default: `as_is`. */
   "body"?: "as_is" | "envelope"
-  /** Extra HTTP headers to send with every request. */
+  /** Extra HTTP headers to send with every webhook request. */
   "headers"?: {
     [name: string]: string
   }
   /** If true, the broker validates the receiver with the CloudEvents OPTIONS handshake when the webhook is created or changed. Requires a CloudEvents mode. */
   "handshake"?: boolean
-  /** The delivery order. With `key` or `partition`, a record is sent only after the previous record of the same key or partition was delivered or dead-lettered. Default: `none`. */
+  /** The webhook's delivery order. With `key` or `partition`, a record is sent only after the previous record of the same key or partition was delivered or dead-lettered. Default: `none`. */
   "ordering"?: "none" | "key" | "partition"
-  /** The maximum number of concurrent requests. Default: 10. */
+  /** The maximum number of concurrent requests to the webhook receiver. Default: 10. */
   "concurrency"?: number
   "rate_limit"?: WebhookRateLimit
-  /** The timeout for each request, including the response, in milliseconds. Default: 15 seconds. */
+  /** The timeout for each webhook request, including the response, in milliseconds. Default: 15 seconds. */
   "timeout_ms"?: number
   "retry"?: WebhookRetry
   "breaker"?: WebhookBreaker
-  /** The maximum number of parked records. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000. */
+  /** The maximum number of records that the webhook may park. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000. */
   "max_parked"?: number
-  /** What happens when `max_parked` is reached: `wait` stops reading new records, and `dead_letter` dead-letters the failing key or partition with the most parked records. Default: `wait`. */
+  /** What happens when a webhook has `max_parked` records waiting for a retry or behind one: `wait` stops reading new records, and `dead_letter` dead-letters the failing key or partition with the most such records. Default: `wait`. */
   "when_parked_full"?: "wait" | "dead_letter"
-  /** The topic for records whose last attempt failed. Default: the source topic name followed by `.dlq`. */
+  /** The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`. */
   "dead_letter"?: string
   /** Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days. */
   "disable_after_ms"?: number | null
@@ -1536,7 +1536,7 @@ export type WebhookBatchResult = {
 
 /** One result for each webhook in the request. */
 export type WebhookBatchResponse = {
-  /** The results, in request order. */
+  /** The result for each webhook in the batch, in request order. */
   "webhooks": (WebhookBatchResult)[]
 }
 
@@ -1544,45 +1544,45 @@ export type WebhookBatchResponse = {
 export type NewWebhook = {
   /** Ignored. The webhook name comes from the URL path. */
   "id"?: string
-  /** The receiver URL. Each record is sent to it in a POST request. */
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. */
   "url": string
-  /** The topics to deliver records from. If a topic does not exist yet, delivery starts when it is created. */
+  /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
   "topics": (string)[]
   "description"?: string
   /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
   "starts_at"?: "latest" | "earliest"
-  /** Deliver only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
+  /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
   "event_types"?: (string)[]
-  /** Deliver only records that match all of these conditions. Default: all records. */
+  /** The webhook delivers only records that match all of these conditions. Default: all records. */
   "filter"?: (WebhookCondition)[]
-  /** Builds a new JSON body by mapping each field name to a JSON path in the record, such as `{"id": "$.data.id"}`. Missing values are omitted. Default: the whole record value is sent. */
+  /** Builds a new JSON body for the webhook request by mapping each field name to a JSON path in the record, such as `{"id": "$.data.id"}`. Missing values are omitted. Default: the whole record value is sent. */
   "projection"?: {
     [name: string]: string
   }
-  /** The request format and signature scheme. Default: `standard` (Standard Webhooks). */
+  /** The webhook's request format and signature scheme. Default: `standard` (Standard Webhooks). */
   "mode"?: "standard" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
-  /** The request body: `as_is` sends the record value unchanged, and `envelope` wraps it in a JSON object. Default: `as_is`. */
+  /** The webhook request body: `as_is` sends the record value unchanged, and `envelope` wraps it in a JSON object. Default: `as_is`. */
   "body"?: "as_is" | "envelope"
-  /** Extra HTTP headers to send with every request. */
+  /** Extra HTTP headers to send with every webhook request. */
   "headers"?: {
     [name: string]: string
   }
   /** If true, the broker validates the receiver with the CloudEvents OPTIONS handshake when the webhook is created or changed. Requires a CloudEvents mode. */
   "handshake"?: boolean
-  /** The delivery order. With `key` or `partition`, a record is sent only after the previous record of the same key or partition was delivered or dead-lettered. Default: `none`. */
+  /** The webhook's delivery order. With `key` or `partition`, a record is sent only after the previous record of the same key or partition was delivered or dead-lettered. Default: `none`. */
   "ordering"?: "none" | "key" | "partition"
-  /** The maximum number of concurrent requests. Default: 10. */
+  /** The maximum number of concurrent requests to the webhook receiver. Default: 10. */
   "concurrency"?: number
   "rate_limit"?: WebhookRateLimit
-  /** The timeout for each request, including the response, in milliseconds. Default: 15 seconds. */
+  /** The timeout for each webhook request, including the response, in milliseconds. Default: 15 seconds. */
   "timeout_ms"?: number
   "retry"?: WebhookRetry
   "breaker"?: WebhookBreaker
-  /** The maximum number of parked records. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000. */
+  /** The maximum number of records that the webhook may park. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000. */
   "max_parked"?: number
-  /** What happens when `max_parked` is reached: `wait` stops reading new records, and `dead_letter` dead-letters the failing key or partition with the most parked records. Default: `wait`. */
+  /** What happens when a webhook has `max_parked` records waiting for a retry or behind one: `wait` stops reading new records, and `dead_letter` dead-letters the failing key or partition with the most such records. Default: `wait`. */
   "when_parked_full"?: "wait" | "dead_letter"
-  /** The topic for records whose last attempt failed. Default: the source topic name followed by `.dlq`. */
+  /** The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`. */
   "dead_letter"?: string
   /** Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days. */
   "disable_after_ms"?: number | null
@@ -1597,58 +1597,58 @@ export type NewWebhook = {
   }
 }
 
-/** A new signing secret and the grace period for the previous secrets. */
+/** A new webhook signing secret and the grace period for the previous secrets. */
 export type SecretRotation = {
-  /** The new signing secret. Default: a generated secret. */
+  /** The webhook's new signing secret. Default: a generated secret. */
   "secret"?: string
-  /** How long the previous secrets keep signing alongside the new one, in milliseconds. Default: 1 day. */
+  /** How long a webhook's previous secrets keep signing requests alongside the new one, in milliseconds. Default: 1 day. */
   "grace_ms"?: number
 }
 
-/** The test event to send to the receiver. */
+/** The test event to send to the webhook receiver. */
 export type WebhookTestRequest = {
   "event_type"?: string
-  /** The record value to send: any JSON value, or a string that is sent unchanged. Default: a sample event. */
+  /** The record value to send as the webhook test event: any JSON value, or a string that is sent unchanged. Default: a sample event. */
   "body"?: unknown
 }
 
-/** The result of the test request, including any failure at the receiver. */
+/** The result of the webhook test request, including any failure at the receiver. */
 export type WebhookTestResult = {
-  /** The message ID of the test event, sent in the `webhook-id` header. */
+  /** The message ID of the webhook test event, sent in the `webhook-id` header. */
   "message": string
-  /** The state that a real delivery attempt would have after this response. */
+  /** The state that a real webhook delivery attempt would have after the response to this test request. */
   "state": "delivered" | "failed" | "throttled" | "gone"
-  /** The receiver's HTTP status code. Omitted if there was no response. */
+  /** The webhook receiver's HTTP status code. Omitted if there was no response. */
   "status"?: number
-  /** The first 1,024 bytes of the receiver's response body. */
+  /** The first 1,024 bytes of the webhook receiver's response body. */
   "response"?: string
-  /** Why there was no response, such as `timeout` or `connection_refused`. */
+  /** Why the webhook receiver returned no response, such as `timeout` or `connection_refused`. */
   "error"?: string
-  /** The time from the start of the request to the end of the response, in milliseconds. */
+  /** The time from the start of the webhook request to the end of the response, in milliseconds. */
   "duration_ms": number
 }
 
-/** Selects the records to deliver again. Replayed records keep their message IDs. */
+/** Selects the records to deliver to the webhook again. Replayed records keep their message IDs. */
 export type WebhookReplay = {
-  /** Replay only records from this topic. */
+  /** Replay to the webhook only records from this topic. */
   "topic"?: string
-  /** Replay only records from this partition. Requires `topic`. */
+  /** Replay to the webhook only records from this partition. Requires `topic`. */
   "partition"?: number
-  /** The start of the time range, inclusive. With `status` or `messages` it applies to attempt times, and otherwise to record timestamps. */
+  /** The start of the time range to replay to the webhook, inclusive. If `status` or `messages` is set, it applies to delivery attempt times, and otherwise to record timestamps. */
   "since"?: string
-  /** The end of the time range, exclusive. */
+  /** The end of the time range to replay to the webhook, exclusive. */
   "until"?: string
-  /** The first offset to replay. Requires `topic` and `partition`. */
+  /** The first offset to replay to the webhook. Requires `topic` and `partition`. */
   "from_offset"?: number
-  /** The offset at which the replay stops, exclusive. Requires `topic` and `partition`. */
+  /** The offset at which the webhook replay stops, exclusive. Requires `topic` and `partition`. */
   "until_offset"?: number
-  /** Replay only records that were dead-lettered, or whose latest attempt failed. */
+  /** Replay to the webhook only records that were dead-lettered, or whose latest delivery attempt failed. */
   "status"?: "failed"
-  /** Replay only these message IDs, as shown in the list of attempts. */
+  /** Replay only these message IDs, as shown in the webhook's list of delivery attempts. */
   "messages"?: (string)[]
 }
 
-/** The replay was accepted. Its records are delivered in the background. */
+/** The webhook replay was accepted. Its records are delivered in the background. */
 export type WebhookReplayResult = {
   /** The number of offsets selected for replay. Only records that match the webhook's filters are sent. */
   "offsets": number
@@ -1656,7 +1656,7 @@ export type WebhookReplayResult = {
 
 /** A delivery attempt, or another event in the webhook's history. */
 export type WebhookAttempt = {
-  /** The event type. `attempt`: a delivery attempt. `missed`: records were deleted before they were delivered. `breaker`: the circuit breaker opened or closed. `disabled`: the webhook was disabled. */
+  /** The type of event in the webhook's history. `attempt`: a delivery attempt. `missed`: records were deleted before they were delivered. `breaker`: the circuit breaker opened or closed. `disabled`: the webhook was disabled. */
   "type": "attempt" | "missed" | "breaker" | "disabled"
   /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
   "webhook": string
@@ -1665,33 +1665,33 @@ export type WebhookAttempt = {
   "topic"?: string
   "partition"?: number
   "offset"?: number
-  /** The attempt number, starting at 1. */
+  /** The number of this webhook delivery attempt, starting at 1. */
   "attempt"?: number
-  /** The result: `delivered`, `failed` (will be retried), `throttled` (postponed), `gone` (410 response) or `dead` (dead-lettered). Circuit breaker events use `opened` and `closed`. */
+  /** The result of the webhook delivery attempt: `delivered`, `failed` (will be retried), `throttled` (postponed), `gone` (410 response) or `dead` (dead-lettered). Circuit breaker events use `opened` and `closed`. */
   "state"?: "delivered" | "failed" | "throttled" | "gone" | "dead" | "opened" | "closed"
-  /** The receiver's HTTP status code. Omitted if there was no response. */
+  /** The webhook receiver's HTTP status code. Omitted if there was no response. */
   "status"?: number
-  /** The first 1,024 bytes of the receiver's response body. */
+  /** The first 1,024 bytes of the webhook receiver's response body. */
   "response"?: string
-  /** Why there was no response, such as `timeout` or `connection_refused`. */
+  /** Why the webhook receiver returned no response, such as `timeout` or `connection_refused`. */
   "error"?: string
-  /** The time from the start of the request to the end of the response, in milliseconds. */
+  /** The time from the start of the webhook request to the end of the response, in milliseconds. */
   "duration_ms"?: number
-  /** When the attempt started or the event occurred. */
+  /** When the webhook delivery attempt started or the other event occurred. */
   "at": string
-  /** When the next attempt is due, or null if none is scheduled. */
+  /** When the next webhook delivery attempt is due, or null if none is scheduled. */
   "next"?: string | null
-  /** For a `missed` event, the number of records that were deleted before delivery. */
+  /** For a `missed` event, the number of records that were deleted from their topic before the webhook delivered them. */
   "count"?: number
-  /** For a `disabled` event, the cause: `gone` (410 response) or `failing` (requests failed for too long). */
+  /** For a `disabled` event, why the webhook was disabled: `gone` (410 response) or `failing` (requests failed for too long). */
   "reason"?: string
 }
 
-/** A page of delivery attempts. */
+/** A page of webhook delivery attempts. */
 export type AttemptPage = {
-  /** The attempts and events, newest first. */
+  /** The webhook's delivery attempts and other events, newest first. */
   "attempts": (WebhookAttempt)[]
-  /** The `cursor` for the next page, or null on the last page. If few attempts match, a page can be empty even though more pages follow. */
+  /** The `cursor` for the next page, or null on the last page. If few webhook delivery attempts match, a page can be empty even though more pages follow. */
   "next": string | null
 }
 
@@ -1759,7 +1759,7 @@ export interface Paths {
     /** Record a CPU profile */
     get: {
       parameters: { query?: {
-        /** How long to record the profile, in seconds. */
+        /** How long to record the CPU or allocation profile, in seconds. */
         "seconds"?: number
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
@@ -1780,7 +1780,7 @@ export interface Paths {
     /** Record an allocation profile */
     get: {
       parameters: { query?: {
-        /** How long to record the profile, in seconds. */
+        /** How long to record the CPU or allocation profile, in seconds. */
         "seconds"?: number
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
@@ -1819,7 +1819,7 @@ export interface Paths {
     /** Read records from a topic */
     get: {
       parameters: { query?: {
-        /** Where to start reading: the `next` value of the previous page, `earliest`, or `latest` for new records only. */
+        /** Where to start reading the topic: the `next` value of the previous page, `earliest`, or `latest` for new records only. */
         "cursor"?: string
         /** The maximum number of records to return. */
         "limit"?: number
@@ -1858,7 +1858,7 @@ export interface Paths {
     /** Read records from a partition */
     get: {
       parameters: { query?: {
-        /** Where to start reading: an offset, `earliest`, or `latest` for new records only. */
+        /** Where to start reading the partition: an offset, `earliest`, or `latest` for new records only. */
         "offset"?: string
         /** The maximum number of records to return. */
         "limit"?: number
@@ -1886,7 +1886,7 @@ export interface Paths {
     /** Stream records from a topic */
     get: {
       parameters: { query?: {
-        /** Where to start reading: the `next` value of the previous page, `earliest`, or `latest` for new records only. */
+        /** Where to start reading the topic: the `next` value of the previous page, `earliest`, or `latest` for new records only. */
         "cursor"?: string
       }; header?: never; path: {
         /** The topic name. */
@@ -1908,17 +1908,17 @@ export interface Paths {
     /** List ACLs */
     get: {
       parameters: { query?: {
-        /** The resource type. */
+        /** The resource type of the ACL. */
         "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "webhook" | "lock"
-        /** How `name` is compared. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name. */
+        /** How the `name` filter is compared with ACL resource names. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name. */
         "pattern"?: "literal" | "prefixed" | "any" | "match"
         /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
         "name"?: string
         /** The principal: `User:NAME`, `Role:NAME`, or `User:*` for all users. */
         "principal"?: string
-        /** The client IP address, or `*` for any address. */
+        /** The client IP address that the ACL applies to, or `*` for any address. */
         "host"?: string
-        /** The operation, or `all` for every operation. */
+        /** The operation that the ACL covers, or `all` for every operation. */
         "operation"?: "all" | "read" | "write" | "create" | "delete" | "alter" | "describe" | "cluster-action" | "describe-configs" | "alter-configs" | "idempotent-write" | "create-tokens" | "describe-tokens" | "two-phase-commit"
         /** Whether the ACL allows or denies the operation. Deny overrides allow. */
         "permission"?: "allow" | "deny"
@@ -1950,17 +1950,17 @@ export interface Paths {
     /** Delete ACLs */
     delete: {
       parameters: { query?: {
-        /** The resource type. */
+        /** The resource type of the ACL. */
         "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "webhook" | "lock"
-        /** How `name` is compared. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name. */
+        /** How the `name` filter is compared with ACL resource names. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name. */
         "pattern"?: "literal" | "prefixed" | "any" | "match"
         /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
         "name"?: string
         /** The principal: `User:NAME`, `Role:NAME`, or `User:*` for all users. */
         "principal"?: string
-        /** The client IP address, or `*` for any address. */
+        /** The client IP address that the ACL applies to, or `*` for any address. */
         "host"?: string
-        /** The operation, or `all` for every operation. */
+        /** The operation that the ACL covers, or `all` for every operation. */
         "operation"?: "all" | "read" | "write" | "create" | "delete" | "alter" | "describe" | "cluster-action" | "describe-configs" | "alter-configs" | "idempotent-write" | "create-tokens" | "describe-tokens" | "two-phase-commit"
         /** Whether the ACL allows or denies the operation. Deny overrides allow. */
         "permission"?: "allow" | "deny"
@@ -2098,7 +2098,7 @@ export interface Paths {
     /** Revoke an API key */
     delete: {
       parameters: { query?: never; header?: never; path: {
-        /** The ID of the key. It is not secret. */
+        /** The ID of the API key. It is not secret. */
         "id": string
       }; cookie?: never }
       requestBody?: never
@@ -2146,7 +2146,7 @@ export interface Paths {
     /** List rate limits */
     get: {
       parameters: { query?: {
-        /** The domain (namespace) of the limits. Limit names are unique within a domain. */
+        /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
         "domain"?: string
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
@@ -2165,13 +2165,13 @@ export interface Paths {
     /** Get a rate limit */
     get: {
       parameters: { query?: {
-        /** The domain (namespace) of the limits. Limit names are unique within a domain. */
+        /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
         "domain"?: string
       }; header?: {
         /** The ETag of your cached copy. The response is 304 if the resource has not changed. */
         "If-None-Match"?: string
       }; path: {
-        /** The limit name: letters, digits, dots, hyphens and underscores. */
+        /** The rate limit name: letters, digits, dots, hyphens and underscores. */
         "name": string
       }; cookie?: never }
       requestBody?: never
@@ -2186,21 +2186,21 @@ export interface Paths {
     /** Create or replace a rate limit */
     put: {
       parameters: { query?: {
-        /** The domain (namespace) of the limits. Limit names are unique within a domain. */
+        /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
         "domain"?: string
       }; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
         /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
         "If-Match"?: string
         /** Set to `*` to apply the change only if the resource does not exist yet. Otherwise the response is 412. */
         "If-None-Match"?: string
       }; path: {
-        /** The limit name: letters, digits, dots, hyphens and underscores. */
+        /** The rate limit name: letters, digits, dots, hyphens and underscores. */
         "name": string
       }; cookie?: never }
       requestBody: { content: { "application/json": LimitDefinition } }
@@ -2216,21 +2216,21 @@ export interface Paths {
     /** Delete a rate limit */
     delete: {
       parameters: { query?: {
-        /** The domain (namespace) of the limits. Limit names are unique within a domain. */
+        /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
         "domain"?: string
       }; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
         /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
         "If-Match"?: string
         /** Set to `*` to apply the change only if the resource does not exist yet. Otherwise the response is 412. */
         "If-None-Match"?: string
       }; path: {
-        /** The limit name: letters, digits, dots, hyphens and underscores. */
+        /** The rate limit name: letters, digits, dots, hyphens and underscores. */
         "name": string
       }; cookie?: never }
       requestBody?: never
@@ -2246,12 +2246,12 @@ export interface Paths {
     /** List the busiest keys of a rate limit */
     get: {
       parameters: { query?: {
-        /** The domain (namespace) of the limits. Limit names are unique within a domain. */
+        /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
         "domain"?: string
-        /** Whether to sort keys by allowed cost (`used`) or by rejected cost. */
+        /** Whether to sort a rate limit's keys by units allowed (`used`) or units rejected. */
         "by"?: "used" | "rejected"
       }; header?: never; path: {
-        /** The limit name: letters, digits, dots, hyphens and underscores. */
+        /** The rate limit name: letters, digits, dots, hyphens and underscores. */
         "name": string
       }; cookie?: never }
       requestBody?: never
@@ -2270,7 +2270,7 @@ export interface Paths {
     /** Stream rate limit statistics */
     get: {
       parameters: { query?: {
-        /** The domain (namespace) of the limits. Limit names are unique within a domain. */
+        /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
         "domain"?: string
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
@@ -2291,16 +2291,16 @@ export interface Paths {
     /** Check a request against rate limits */
     post: {
       parameters: { query?: {
-        /** The domain (namespace) of the limits. Limit names are unique within a domain. */
+        /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
         "domain"?: string
         /** The style of the rate limit headers in the response to a single check. */
         "headers"?: "ratelimit" | "draft-6" | "x-ratelimit"
       }; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path?: never; cookie?: never }
       requestBody: { content: { "application/json": Checks } }
@@ -2322,9 +2322,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path?: never; cookie?: never }
       requestBody: { content: { "application/json": RateLimitRequest } }
@@ -2372,7 +2372,7 @@ export interface Paths {
         /** The maximum number of counters per page. */
         "limit"?: number
       }; header?: never; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
       }; cookie?: never }
       requestBody?: never
@@ -2389,12 +2389,12 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
       }; cookie?: never }
       requestBody: { content: { "application/json": Increments } }
@@ -2411,12 +2411,12 @@ export interface Paths {
     /** Get a counter */
     get: {
       parameters: { query?: {
-        /** For a counter fed by a topic, `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait. */
+        /** For a counter that counts the records of a topic (`counter.enable=true`), `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait. */
         "mode"?: "latest" | "exact"
-        /** Also return the amount added in this recent time window, such as `5m`. */
+        /** Also return the amount added to the counter in this recent time window, such as `5m`. */
         "window"?: string
       }; header?: never; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
         /** The counter name. */
         "name": string
@@ -2436,12 +2436,12 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
         /** The counter name. */
         "name": string
@@ -2463,12 +2463,12 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
         /** The counter name. */
         "name": string
@@ -2487,7 +2487,7 @@ export interface Paths {
     /** Stream the value of a counter */
     get: {
       parameters: { query?: never; header?: never; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
         /** The counter name. */
         "name": string
@@ -2508,14 +2508,14 @@ export interface Paths {
     /** Get a distinct count */
     get: {
       parameters: { query?: {
-        /** For a counter fed by a topic, `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait. */
+        /** For a counter that counts the records of a topic (`counter.enable=true`), `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait. */
         "mode"?: "latest" | "exact"
-        /** Also return the distinct count for this recent time window, such as `5m`. */
+        /** Also return the counter's number of distinct elements for this recent time window, such as `5m`. */
         "window"?: string
         /** Up to 100 other counters in the namespace, comma-separated. The result is the distinct count of the union. Write a comma inside a name as `%2C` before you URL-encode the query. */
         "names"?: string
       }; header?: never; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
         /** The counter name. */
         "name": string
@@ -2534,12 +2534,12 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
         /** The counter name. */
         "name": string
@@ -2558,12 +2558,12 @@ export interface Paths {
     /** List the most frequent items */
     get: {
       parameters: { query?: {
-        /** For a counter fed by a topic, `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait. */
+        /** For a counter that counts the records of a topic (`counter.enable=true`), `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait. */
         "mode"?: "latest" | "exact"
-        /** The maximum number of items to return. */
+        /** The maximum number of top-k items to return. */
         "k"?: number
       }; header?: never; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
         /** The counter name. */
         "name": string
@@ -2582,12 +2582,12 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
         /** The counter name. */
         "name": string
@@ -2606,12 +2606,12 @@ export interface Paths {
     /** Get quantiles */
     get: {
       parameters: { query?: {
-        /** For a counter fed by a topic, `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait. */
+        /** For a counter that counts the records of a topic (`counter.enable=true`), `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait. */
         "mode"?: "latest" | "exact"
         /** Comma-separated quantiles from 0 to 1. For example, 0.5 is the median. */
         "q"?: string
       }; header?: never; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
         /** The counter name. */
         "name": string
@@ -2630,12 +2630,12 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
         /** The counter name. */
         "name": string
@@ -2657,7 +2657,7 @@ export interface Paths {
         /** The ETag of your cached copy. The response is 304 if the resource has not changed. */
         "If-None-Match"?: string
       }; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
       }; cookie?: never }
       requestBody?: never
@@ -2674,16 +2674,16 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
         /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
         "If-Match"?: string
         /** Set to `*` to apply the change only if the resource does not exist yet. Otherwise the response is 412. */
         "If-None-Match"?: string
       }; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
       }; cookie?: never }
       requestBody: { content: { "application/json": CounterSettings } }
@@ -2701,16 +2701,16 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
         /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
         "If-Match"?: string
         /** Set to `*` to apply the change only if the resource does not exist yet. Otherwise the response is 412. */
         "If-None-Match"?: string
       }; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
       }; cookie?: never }
       requestBody?: never
@@ -2726,7 +2726,7 @@ export interface Paths {
     /** Get each cluster's contribution to a counter */
     get: {
       parameters: { query?: never; header?: never; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
         /** The counter name. */
         "name": string
@@ -2745,12 +2745,12 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
         /** The counter name. */
         "name": string
@@ -2774,7 +2774,7 @@ export interface Paths {
         /** Verify only counters whose name starts with this prefix. */
         "prefix"?: string
       }; header?: never; path: {
-        /** The counter namespace: letters, digits, dots, hyphens and underscores. */
+        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string
       }; cookie?: never }
       requestBody?: never
@@ -2832,9 +2832,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
         /** The lock name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -2857,9 +2857,9 @@ export interface Paths {
       }; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
         /** The lock name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -2882,9 +2882,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
         /** The lock name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -2925,10 +2925,10 @@ export interface Paths {
       parameters: { query?: {
         /** The `next` value of the previous page. Omit it for the first page. */
         "cursor"?: string
-        /** The maximum number of records per page. Use 0 to get only the count. */
+        /** The maximum number of delayed records per page. Use 0 to get only their total count. */
         "limit"?: number
       }; header?: never; path: {
-        /** The name of a delay topic, which is a topic with the `delayed.target` config. */
+        /** The name of a delay topic, which holds records until they are due and then delivers them to the topic in its `delayed.target` config. */
         "topic": string
       }; cookie?: never }
       requestBody?: never
@@ -2952,14 +2952,14 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The name of a delay topic, which is a topic with the `delayed.target` config. */
+        /** The name of a delay topic, which holds records until they are due and then delivers them to the topic in its `delayed.target` config. */
         "topic": string
-        /** The record's `schedule-id` header. If it has none, its partition and offset, such as `0-17`. */
+        /** The ID of a delayed record: its `schedule-id` header. If it has none, its partition and offset, such as `0-17`. */
         "schedule_id": string
       }; cookie?: never }
       requestBody?: never
@@ -2996,9 +2996,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path?: never; cookie?: never }
       requestBody: { content: { "application/json": ScheduleBatch } }
@@ -3035,9 +3035,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
         /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
         "If-Match"?: string
@@ -3062,9 +3062,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
         /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
         "If-Match"?: string
@@ -3087,7 +3087,7 @@ export interface Paths {
     /** List the upcoming runs of a schedule */
     get: {
       parameters: { query?: {
-        /** The number of upcoming runs to return. */
+        /** The number of upcoming schedule runs to return. */
         "n"?: number
       }; header?: never; path: {
         /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -3113,9 +3113,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
         /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -3139,9 +3139,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
         /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -3165,9 +3165,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
         /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -3191,9 +3191,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
         /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -3210,16 +3210,16 @@ export interface Paths {
     delete?: never
   }
   "/v1/runs": {
-    /** List recent runs */
+    /** List recent schedule runs */
     get: {
       parameters: { query?: {
         /** Return only the runs of this schedule. */
         "schedule"?: string
-        /** Return only runs in this state. */
+        /** Return only schedule runs in this state. */
         "state"?: "buffered" | "available" | "running" | "retrying" | "completed" | "failed" | "cancelled"
         /** The `next` value of the previous page. Omit it for the first page. */
         "cursor"?: string
-        /** The target number of runs per page. A page can be longer, because one schedule's runs are never split. */
+        /** The target number of schedule runs per page. A page can be longer, because one schedule's runs are never split. */
         "limit"?: number
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
@@ -3237,17 +3237,17 @@ export interface Paths {
   "/v1/workers/{worker}/take": {
     get?: never
     put?: never
-    /** Lease the next available run */
+    /** Lease the next available schedule run */
     post: {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The worker name, as set in `target.worker` of a schedule. */
+        /** The name of the worker group whose runs to take, as set in `target.worker` of a schedule. */
         "worker": string
       }; cookie?: never }
       requestBody: { content: { "application/json": TakeRunRequest } }
@@ -3263,17 +3263,17 @@ export interface Paths {
   "/v1/runs/{run_id}/renew": {
     get?: never
     put?: never
-    /** Renew the lease on a run */
+    /** Renew the lease on a schedule run */
     post: {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The run ID, such as `backup@2026-12-24T00:00:00.000Z`. */
+        /** The ID of the schedule run, such as `backup@2026-12-24T00:00:00.000Z`. */
         "run_id": string
       }; cookie?: never }
       requestBody: { content: { "application/json": RunToken } }
@@ -3289,17 +3289,17 @@ export interface Paths {
   "/v1/runs/{run_id}/complete": {
     get?: never
     put?: never
-    /** Complete a run */
+    /** Complete a schedule run */
     post: {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The run ID, such as `backup@2026-12-24T00:00:00.000Z`. */
+        /** The ID of the schedule run, such as `backup@2026-12-24T00:00:00.000Z`. */
         "run_id": string
       }; cookie?: never }
       requestBody: { content: { "application/json": RunToken } }
@@ -3315,17 +3315,17 @@ export interface Paths {
   "/v1/runs/{run_id}/fail": {
     get?: never
     put?: never
-    /** Report a failed attempt of a run */
+    /** Report a failed attempt of a schedule run */
     post: {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The run ID, such as `backup@2026-12-24T00:00:00.000Z`. */
+        /** The ID of the schedule run, such as `backup@2026-12-24T00:00:00.000Z`. */
         "run_id": string
       }; cookie?: never }
       requestBody: { content: { "application/json": RunFailure } }
@@ -3363,9 +3363,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path?: never; cookie?: never }
       requestBody: { content: { "application/json": WebhookBatchRequest } }
@@ -3402,9 +3402,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
         /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
         "If-Match"?: string
@@ -3429,9 +3429,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
         /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
         "If-Match"?: string
@@ -3458,9 +3458,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
         /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -3484,9 +3484,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
         /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -3510,9 +3510,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
         /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -3531,7 +3531,7 @@ export interface Paths {
   "/v1/webhooks/{id}/test": {
     get?: never
     put?: never
-    /** Send a test event */
+    /** Send a test event to a webhook */
     post: {
       parameters: { query?: never; header?: never; path: {
         /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -3555,9 +3555,9 @@ export interface Paths {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if your `Fence-Token` is stale. */
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
         "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock in `Fence-Lock`. */
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
         /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
@@ -3574,18 +3574,18 @@ export interface Paths {
     delete?: never
   }
   "/v1/webhooks/{id}/attempts": {
-    /** List delivery attempts */
+    /** List webhook delivery attempts */
     get: {
       parameters: { query?: {
-        /** Return only attempts in this state, or only events of this type. */
+        /** Return only webhook delivery attempts in this state, or only other webhook events of this type, such as `disabled`. */
         "state"?: "delivered" | "failed" | "throttled" | "gone" | "dead" | "missed" | "breaker" | "disabled"
-        /** Return only attempts for this message ID. */
+        /** Return only webhook delivery attempts for this message ID. */
         "message"?: string
-        /** Return only attempts at or after this RFC 3339 timestamp. */
+        /** Return only webhook delivery attempts at or after this RFC 3339 timestamp. */
         "since"?: string
         /** The `next` value from the previous page. */
         "cursor"?: string
-        /** The maximum number of attempts per page. */
+        /** The maximum number of webhook delivery attempts per page. */
         "limit"?: number
       }; header?: never; path: {
         /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */

@@ -44,7 +44,10 @@ export class MomentService {
       environment,
       blocks,
       onSooner: () => this.#setLater(),
-      onLost: () => logger.warn('failed to read timers from disk; rebuilding them'),
+      onLost: () =>
+        logger.warn(
+          'failed to read timers (such as due times of schedules and delayed records) from disk; rebuilding them',
+        ),
       onClose: () => this.#agendas.delete(agenda),
     })
     this.#agendas.add(agenda)
@@ -87,7 +90,7 @@ export class MomentService {
       monotonicMs: environment.monotonicMs(),
     })
     if (step !== null)
-      logger.warn('the system clock jumped backward; scheduled work will run later', {
+      logger.warn('the system clock jumped backward; schedules and delayed records will run later', {
         byMs: Math.round(step.byMs),
       })
   }

@@ -24,7 +24,7 @@ const PROBLEMS: Readonly<Record<KeyRefusal['keyFault'], KeyProblem>> = {
     status: 409,
     title: 'Response for this Idempotency-Key lost',
     detail:
-      'the broker failed after applying some or all of the first request: check the current state, then send any remaining changes with a new Idempotency-Key',
+      'the broker failed after applying some or all of the first request with this Idempotency-Key: check the current state, then send any remaining changes with a new Idempotency-Key',
   },
   'too-many': {
     name: 'idempotency-key-too-many',

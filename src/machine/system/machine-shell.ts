@@ -424,7 +424,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
     if (this.#thing === null || byteLength <= this.#batchBytesMax - endBytes) return
     this.#about(this.#thing, () => {
       throw new RangeError(
-        `one input produced ${byteLength} bytes of state changes, more than the batch limit of ${this.#batchBytesMax} bytes`,
+        `one request, record or timer of a built-in service (such as counters or webhooks) produced ${byteLength} bytes of state changes, more than the batch limit of ${this.#batchBytesMax} bytes`,
       )
     })
   }

@@ -89,7 +89,10 @@ export function shellCodec<Event>(codec: EventCodec<Event>): EventCodec<ShellEve
         const event = codec.decode(key, value, headers)
         return event === null ? null : { own: null, event }
       }
-      if (value === null) throw new RangeError("a service's internal record has no value")
+      if (value === null)
+        throw new RangeError(
+          'a record in the internal topic of a built-in service (such as locks or webhooks) has no value',
+        )
       const own = eventOf(packr.unpack(value) as unknown[])
       return own === null ? null : { own, event: null }
     },

@@ -38,7 +38,7 @@ export class PoisonPills {
     if (count !== THROWS_MAX) return
     const fields = { servicePartition: this.#partition, ...fieldsOf(thing) }
     this.#logger.error(
-      'a service failed repeatedly on the same input; skipping that input until the broker restarts',
+      'a built-in service (such as counters or webhooks) failed repeatedly on the same input; skipping that input until the broker restarts',
       fields,
     )
   }

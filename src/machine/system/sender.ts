@@ -202,7 +202,7 @@ export class Sender {
     const there = wireSequence === null ? null : this.#outbox.sequenceOf(target, wireSequence, lane.answered)
     if (there !== null && there >= lane.answered) return this.#answered(lane, there)
     this.#logger.error(
-      'a partition lost records that a service had written; resending them may create duplicates',
+      'a partition lost records that a built-in service (such as the scheduler) had written; resending them may create duplicates',
       {
         topicId: uuidToString(target.topicId),
         partition: target.partition,

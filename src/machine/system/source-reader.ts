@@ -154,11 +154,14 @@ export class SourceReader {
     if (this.#isClosed || fault.reason === this.#toldReason) return
     this.#toldReason = fault.reason
     const { topicId, partition } = this.#source.id
-    this.#logger.error('a service failed to read its source partition', {
-      topicId: uuidToString(topicId),
-      partition,
-      ...fault,
-    })
+    this.#logger.error(
+      'a built-in service (such as counters or delayed records) failed to read a topic partition that it consumes; retrying',
+      {
+        topicId: uuidToString(topicId),
+        partition,
+        ...fault,
+      },
+    )
   }
 
   /** Reads and hands out what the taker needs that is furthest behind. False: there is nothing to do now. */

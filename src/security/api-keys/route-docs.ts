@@ -19,7 +19,7 @@ export const DOCS = {
   createApiKey: {
     summary: 'Create an API key',
     description:
-      'Creates a key and returns its secret once. Send the secret as `Authorization: Bearer KEY`. Creating a key for another user requires `alter` permission on the cluster, and an API key cannot create other keys.',
+      'Creates an API key and returns its secret once. Send the secret as `Authorization: Bearer KEY`. Creating a key for another user requires `alter` permission on the cluster, and an API key cannot create other keys.',
     example: {
       request: { owner: KEY.owner, description: KEY.description, expires_in_ms: 7_776_000_000, scope: SCOPE },
       response: { ...KEY, key: 'mr_8HqF0rZ3m5vUO3pJ6c1sXyT9aWb2dEfGhIjKlMnOpQr' },
@@ -28,8 +28,8 @@ export const DOCS = {
   revokeApiKey: {
     summary: 'Revoke an API key',
     description:
-      "Revokes a key immediately on all brokers. Revoking another user's key requires `alter` permission on the cluster.",
-    responses: { 200: 'The key was revoked.' },
+      "Revokes an API key immediately on all brokers. Revoking another user's key requires `alter` permission on the cluster.",
+    responses: { 200: 'The API key was revoked.' },
     example: { parameters: { id: KEY.id }, response: KEY },
   },
 } as const

@@ -85,7 +85,7 @@ async function create({ keys, audit }: KeyBook, request: HttpRequest): Promise<H
   if (principal.scope !== null)
     return problem(
       'api-key-not-allowed',
-      'to create an API key, authenticate with a password, a token or a client certificate',
+      'to create an API key, authenticate with a password, an OAuth token or a client certificate',
     )
   if (owner === ANONYMOUS.name)
     return problem(

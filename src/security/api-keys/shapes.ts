@@ -17,31 +17,32 @@ const SCOPE: JsonSchema = {
       'operation',
     ]),
     title: 'ApiKeyPermission',
-    description: 'An operation that the key can perform on a resource, provided that its owner can too.',
+    description:
+      "An operation that the API key can perform on a resource, provided that the key's owner can too.",
   },
   description:
-    "Restricts the key to a subset of its owner's permissions. If omitted, the key has all of them.",
+    "Restricts the API key to a subset of its owner's permissions. If omitted, the key has all of them.",
 }
 const OWNER: JsonSchema = { type: 'string', minLength: 1, maxLength: 1_000 }
 const DESCRIPTION: JsonSchema = {
   type: 'string',
   maxLength: 200,
-  description: 'A note on what the key is used for.',
+  description: 'A note on what the API key is used for.',
 }
-const ID: JsonSchema = { type: 'string', description: 'The ID of the key. It is not secret.' }
+const ID: JsonSchema = { type: 'string', description: 'The ID of the API key. It is not secret.' }
 
 export const ID_PARAMETER: Readonly<Record<string, JsonSchema>> = { id: ID }
 
 export const NEW_KEY: JsonSchema = {
   ...exactObject(
     {
-      owner: { ...OWNER, description: 'The user that the key authenticates as. Default: the caller.' },
+      owner: { ...OWNER, description: 'The user that the API key authenticates as. Default: the caller.' },
       description: { ...DESCRIPTION, default: '' },
       expires_in_ms: {
         type: 'integer',
         minimum: 1_000,
         maximum: YEARS_MS,
-        description: 'The lifetime of the key in milliseconds. If omitted, the key never expires.',
+        description: 'The lifetime of the API key in milliseconds. If omitted, the key never expires.',
       },
       scope: SCOPE,
     },
@@ -53,12 +54,12 @@ export const NEW_KEY: JsonSchema = {
 
 const SHOWN = {
   id: ID,
-  owner: { ...OWNER, description: 'The user that the key authenticates as.' },
+  owner: { ...OWNER, description: 'The user that the API key authenticates as.' },
   description: DESCRIPTION,
-  created: { type: 'string', description: 'When the key was created (ISO 8601).' },
+  created: { type: 'string', description: 'When the API key was created (ISO 8601).' },
   expires: {
     type: ['string', 'null'],
-    description: 'When the key expires (ISO 8601), or null if it never expires.',
+    description: 'When the API key expires (ISO 8601), or null if it never expires.',
   },
   scope: SCOPE,
 } satisfies Readonly<Record<string, JsonSchema>>
@@ -74,7 +75,10 @@ export const MADE_KEY: JsonSchema = {
   ...object(
     {
       ...SHOWN,
-      key: { type: 'string', description: 'The secret key. It is returned only once, in this response.' },
+      key: {
+        type: 'string',
+        description: 'The secret of the API key. It is returned only once, in this response.',
+      },
     },
     [...ALWAYS_SHOWN, 'key'],
   ),
@@ -83,7 +87,7 @@ export const MADE_KEY: JsonSchema = {
 }
 
 export const KEYS: JsonSchema = {
-  ...object({ keys: { type: 'array', items: KEY, description: 'The keys, newest first.' } }),
+  ...object({ keys: { type: 'array', items: KEY, description: 'The API keys, newest first.' } }),
   title: 'ApiKeys',
   description: 'The API keys that the caller can see, without their secrets.',
 }

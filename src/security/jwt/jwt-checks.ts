@@ -48,7 +48,7 @@ export class JwtChecks {
   /** Never rejects over what the token is. */
   async check(token: string): Promise<JwtVerdict> {
     if (token.length > TOKEN_LENGTH_MAX)
-      return this.#refuse(`the token is longer than ${TOKEN_LENGTH_MAX} characters`)
+      return this.#refuse(`the OAuth token is longer than ${TOKEN_LENGTH_MAX} characters`)
     try {
       return this.#judge(await this.#claimsOf(token))
     } catch (error) {
@@ -80,11 +80,11 @@ export class JwtChecks {
     const { userClaim, scopeClaim, scopes, clockSkewSeconds } = this.#rules
     const user = Object.hasOwn(claims, userClaim) ? claims[userClaim] : undefined
     if (typeof user !== 'string' || user.trim() === '')
-      return this.#refuse(`the token has no user name in its ${userClaim} claim`)
+      return this.#refuse(`the OAuth token has no user name in its ${userClaim} claim`)
     const given = scopesOf(Object.hasOwn(claims, scopeClaim) ? claims[scopeClaim] : undefined)
     const missing = scopes.filter((scope) => !given.includes(scope))
     if (missing.length > 0) {
-      this.#refuse(`the token is missing the required scope ${missing.join(' ')}`)
+      this.#refuse(`the OAuth token is missing the required scope ${missing.join(' ')}`)
       return { isValid: false, status: 'insufficient_scope' }
     }
     const endMs = claims.exp! * 1_000

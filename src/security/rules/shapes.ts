@@ -10,16 +10,20 @@ const NAME_MAX = 1_000
 
 const text = (description: string): JsonSchema => ({ type: 'string', maxLength: NAME_MAX, description })
 
-const TYPE: JsonSchema = { type: 'string', enum: RESOURCE_TYPES, description: 'The resource type.' }
+const TYPE: JsonSchema = {
+  type: 'string',
+  enum: RESOURCE_TYPES,
+  description: 'The resource type of the ACL.',
+}
 const NAME = text(
   'The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type.',
 )
 const PRINCIPAL = text('The principal: `User:NAME`, `Role:NAME`, or `User:*` for all users.')
-const HOST = text('The client IP address, or `*` for any address.')
+const HOST = text('The client IP address that the ACL applies to, or `*` for any address.')
 const OPERATION: JsonSchema = {
   type: 'string',
   enum: ['all', ...OPERATIONS],
-  description: 'The operation, or `all` for every operation.',
+  description: 'The operation that the ACL covers, or `all` for every operation.',
 }
 const PERMISSION: JsonSchema = {
   type: 'string',
@@ -68,7 +72,7 @@ export const RULE_QUERY = {
     enum: [...PATTERN_TYPES, 'any', 'match'],
     default: 'any',
     description:
-      'How `name` is compared. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name.',
+      'How the `name` filter is compared with ACL resource names. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name.',
   },
   name: NAME,
   principal: PRINCIPAL,

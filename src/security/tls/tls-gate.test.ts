@@ -208,7 +208,10 @@ it('takes up certificates when their files change, whole pairs only, and keeps c
   expect(await gate.reload()).toBe(false)
   expect(await gate.reload()).toBe(false)
   expect(lines).toEqual([expect.stringContaining('still using the previous ones')])
-  expect((await dial()).getPeerCertificate().subject.CN).toBe('server')
+  const between = await dial()
+  expect(between.getPeerCertificate().subject.CN).toBe('server')
+  // Wait until the server has finished the handshake too. Otherwise, advancing the clock times it out.
+  expect(await wordsOf(between)).toBe('null;')
 
   await store(renewed)
   environment.advance(10_000)

@@ -42,7 +42,7 @@ export async function settleMissing(
       throw new StorageError(
         'corrupt',
         directory,
-        'the partition is listed in the journal, but its directory is missing',
+        'the partition is listed in the journal (Raft state file), but its directory is missing',
       )
     logger.error('partition directory is missing; its records will be fetched from other replicas', {
       path: directory,

@@ -100,10 +100,13 @@ export class BlockFile {
     const { path, logger } = this.#options
     const failure = asStorageError(error, path)
     if (!this.#isFailing)
-      logger.warn('failed to use the temporary file that spills timers to disk', {
-        path,
-        error: failure.message,
-      })
+      logger.warn(
+        'failed to use the temporary file that spills timers to disk (timers of built-in services such as schedules)',
+        {
+          path,
+          error: failure.message,
+        },
+      )
     this.#isFailing = true
   }
 }

@@ -356,7 +356,7 @@ export class MemoryFileSystem implements FileSystem {
     return this.#alive
   }
 
-  /** Counts an operation, lets time pass, and fails it if it is told to. Returns whether a write is to be short. */
+  /** Counts and delays an operation, and throws any injected fault. Returns true for a short write. */
   async enter(kind: DiskOperationKind, path: string): Promise<boolean> {
     const operation = { kind, path, index: this.operationCount++ }
     await this.delay(operation)

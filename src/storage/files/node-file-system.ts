@@ -155,7 +155,7 @@ class NodeFile implements OpenFile {
   /** @throws StorageError where a write would be continued for ever */
   #progress(written: number, buffers: readonly Buffer[], position: number): number {
     if (written === 0 && buffers.some((buffer) => buffer.length > 0)) {
-      throw new StorageError('io', this.#path, 'a write made no progress', { position })
+      throw new StorageError('io', this.#path, 'a disk write made no progress', { position })
     }
     return written
   }

@@ -43,12 +43,12 @@ export class SharedFile {
   }
 
   retain(): void {
-    assert(this.#holders > 0, 'a closed file must not be retained')
+    assert(this.#holders > 0, 'a closed file must not get a new reference')
     this.#holders++
   }
 
   release(): void {
-    assert(this.#holders > 0, 'a file was released more often than it was retained')
+    assert(this.#holders > 0, "a file's reference count must not become negative")
     this.#holders--
     if (this.#holders === 1) this.#onIdle()
     if (this.#holders > 0) return

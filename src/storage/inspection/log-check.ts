@@ -86,7 +86,7 @@ async function readJournal(
       findings.add(
         'note',
         directory,
-        'no journal found: this looks like a Kafka data directory, which the broker will import at its next start',
+        'no journal (Raft state file) found: this looks like a Kafka data directory, which the broker will import at its next start',
       )
     return null
   }
@@ -133,7 +133,7 @@ async function checkDirectoryFiles(
       findings.add(
         (group.claim?.offset ?? 0) > group.startOffset ? 'damaged' : 'note',
         `${directory}/${name}`,
-        'the partition is listed in the journal, but its directory is missing',
+        'the partition is listed in the journal (Raft state file), but its directory is missing',
       )
   if (journal === null) return
   for (const name of present)
@@ -141,7 +141,7 @@ async function checkDirectoryFiles(
       findings.add(
         'note',
         `${directory}/${name}`,
-        'the partition is not listed in the journal; the broker will import it at its next start',
+        'the partition is not listed in the journal (Raft state file); the broker will import it at its next start',
       )
 }
 

@@ -229,7 +229,7 @@ class PartitionCheck {
       group !== null && base >= group.marks.first().startOffset ? group.marks.termAt(base) : null
     const what =
       expected !== null && epoch !== expected
-        ? `the batch at offset ${base} has leader epoch ${epoch}, but the journal expects ${expected}`
+        ? `the batch at offset ${base} has leader epoch ${epoch}, but the journal (Raft state file) expects ${expected}`
         : epoch < this.#lastEpoch
           ? `the batch at offset ${base} has leader epoch ${epoch}, lower than the previous batch's ${this.#lastEpoch}`
           : null

@@ -111,6 +111,6 @@ function checkTopicId(side: SideFiles, text: string): void {
   side.findings.add(
     'damaged',
     `${side.path}/partition.metadata`,
-    `the file has topic id ${uuidToString(topicId)}, but the journal expects ${uuidToString(side.group.topicId)}`,
+    `the file has topic id ${uuidToString(topicId)}, but the journal (Raft state file) expects ${uuidToString(side.group.topicId)}`,
   )
 }

@@ -70,7 +70,7 @@ function baseState(directory: string, snapshot: Buffer | null, oldSnapshot: Buff
     throw new StorageError(
       'corrupt',
       `${directory}/${JOURNAL_SNAPSHOT_NAME}`,
-      'all journal snapshots are corrupt',
+      'all journal snapshots are corrupt (the journal stores Raft state)',
     )
   }
   return { groups: new Map(), lsn: 0, nextRef: 1, wasClosed: false }
@@ -91,7 +91,7 @@ function readFrames(bytes: Buffer, path: string, state: State): ReadFile {
       throw new StorageError(
         'corrupt',
         path,
-        `journal record ${state.lsn + 1} is missing; the next record is ${frame.lsn}`,
+        `Raft state journal record ${state.lsn + 1} is missing; the next record is ${frame.lsn}`,
         {
           position: at,
         },
@@ -130,7 +130,7 @@ function refuseDamage(bytes: Buffer, brokenAt: number, path: string, lastLsn: nu
     throw new StorageError(
       'corrupt',
       path,
-      `a journal record that was already fsynced is corrupt; the next valid record is ${frame.lsn}`,
+      `a Raft state journal record that was already fsynced is corrupt; the next valid record has sequence number ${frame.lsn}`,
       {
         position: brokenAt,
       },

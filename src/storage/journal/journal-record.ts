@@ -196,7 +196,10 @@ function bodyOf(record: JournalRecord): unknown[] {
 export function encodeFrame(record: JournalRecord, lsn: number, unsyncedCount: number): Buffer {
   const body = packr.pack(bodyOf(record))
   const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + body.length)
-  assert(frame.length <= FRAME_BYTES_MAX, 'a journal record must not exceed the maximum frame size')
+  assert(
+    frame.length <= FRAME_BYTES_MAX,
+    'a Raft state journal record must not exceed the maximum frame size',
+  )
   writeInt32(frame, 0, frame.length - LENGTH_BYTES)
   writeInt64(frame, 8, lsn)
   writeInt32(frame, 16, unsyncedCount)

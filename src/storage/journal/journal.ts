@@ -133,7 +133,7 @@ export class Journal {
 
   /** Applies a record and queues it. Returns the LSN that makes it, and all before it, durable. */
   append(record: JournalRecord): number {
-    assert(!this.#isClosed, 'cannot append to a closed journal')
+    assert(!this.#isClosed, 'cannot append to a closed Raft state journal')
     const lsn = this.#take(record)
     this.#wake()
     return lsn

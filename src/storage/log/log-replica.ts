@@ -174,9 +174,9 @@ export class LogReplica {
     const { endOffset, isCutting } = this.#batches
     assert(
       mark.startOffset === endOffset && !isCutting,
-      'a new epoch marker must start at the end of the log',
+      'a new Raft term marker must start at the end of the log',
     )
-    assert(this.#damage === null, 'cannot add an epoch marker to a corrupt log')
+    assert(this.#damage === null, 'cannot add a Raft term marker to a corrupt log')
     return this.#marks.append(mark, isOwn)
   }
 
@@ -200,7 +200,7 @@ export class LogReplica {
     assert(offset >= highWatermark, 'committed records must not be truncated')
     assert(
       marks.every((mark) => mark.startOffset === offset),
-      'new epoch markers must start at the truncation offset',
+      'new Raft term markers must start at the truncation offset',
     )
     const cutsBatches = offset < endOffset || this.#damage !== null
     const lsn = this.#marks.cut(position, marks, { cutsBatches, keepsClaim: false })
@@ -256,7 +256,7 @@ export class LogReplica {
   async resetTo(mark: Mark, startOffset: number): Promise<void> {
     assert(
       !this.#batches.isCutting && startOffset >= mark.startOffset,
-      'the log start offset must not precede its epoch marker',
+      'the log start offset must not precede its Raft term marker',
     )
     const { claim } = this
     const isOwing = claim !== null && comparePositions(this.position(), claim) < 0

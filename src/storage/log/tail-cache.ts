@@ -144,7 +144,10 @@ export class CachedRun {
 
   /** Drops the oldest batch of the run, which is also the cache's; for the cache only. */
   dropOldest(batch: CachedBatch): void {
-    assert(this.count > 0 && this.at(0) === batch, 'batches must leave the cache in insertion order')
+    assert(
+      this.count > 0 && this.at(0) === batch,
+      'record batches must leave the log cache in insertion order',
+    )
     this.#dropFirst()
   }
 

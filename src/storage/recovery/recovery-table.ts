@@ -82,7 +82,7 @@ export const RECOVERY_TABLE: readonly RecoveryRow[] = [
   {
     when: { hasClaimed: true, fault: 'broken', wasClosed: false, beyond: 'batches' },
     verdict: 'damaged',
-    reason: 'valid records follow the corrupt ones',
+    reason: 'valid records follow the corrupt ones, so this is not an incomplete write',
   },
 ]
 

@@ -67,7 +67,7 @@ async function altered(
   validateOnly: boolean,
 ): Promise<AlterConfigsResponseResponse[]> {
   if (wanted.length > RESOURCES_NAMED_MAX) {
-    const errorMessage = `A request can alter at most ${RESOURCES_NAMED_MAX} resources`
+    const errorMessage = `A request can alter the configs of at most ${RESOURCES_NAMED_MAX} resources`
     return wanted.map(({ resourceType, resourceName }) => ({
       errorCode: ERROR_CODES.POLICY_VIOLATION,
       errorMessage,
@@ -78,7 +78,7 @@ async function altered(
   const twice = repeated(wanted.map(keyOf))
   const outcomes: (ItemOutcome | null)[] = wanted.map((resource) =>
     twice.has(keyOf(resource))
-      ? invalid('The resource appears more than once in the request')
+      ? invalid('The resource appears more than once in the request to alter configs')
       : refusalOf(ports, resource),
   )
   for (const [position, resource] of wanted.entries())
@@ -112,7 +112,7 @@ function refusalOf(ports: AdminPorts, resource: WantedResource): ItemOutcome | n
   if (resourceType === CONFIG_RESOURCE.logger && !replace) return loggerRefusal(ports, resource)
   if (!RESOURCE_OF.has(resourceType))
     return invalid(`Cannot alter configs of unknown resource type ${resourceType}`)
-  if (changes === null) return invalid('Unknown config operation')
+  if (changes === null) return invalid('Unknown config operation: use SET, DELETE, APPEND or SUBTRACT')
   return changes.length > CHANGES_MAX
     ? invalid(`A request can alter at most ${CHANGES_MAX} configs per resource`)
     : null

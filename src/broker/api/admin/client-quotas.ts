@@ -118,7 +118,9 @@ async function faultsOf(
     if (!isAddress(host)) hostNameCount++
     faults[position] =
       hostNameCount > HOST_NAMES_MAX
-        ? invalid(`A request can contain at most ${HOST_NAMES_MAX} host names; use IP addresses instead`)
+        ? invalid(
+            `A request to change quotas can contain at most ${HOST_NAMES_MAX} host names; use IP addresses instead`,
+          )
         : await hostFault(host, resolveHost)
   }
   const open = faults.flatMap((fault, position) => (fault === null ? [position] : []))

@@ -26,13 +26,14 @@ export function describeClusterHandler(ports: AdminPorts): Handler<'DescribeClus
       return {
         ...response,
         errorCode: ERROR_CODES.MISMATCHED_ENDPOINT_TYPE,
-        errorMessage: 'The request is for a controller endpoint, but was sent to a broker endpoint',
+        errorMessage:
+          'The DescribeCluster request is for a controller endpoint, but was sent to a broker endpoint',
       }
     if (request.endpointType !== ENDPOINT.broker)
       return {
         ...response,
         errorCode: ERROR_CODES.UNSUPPORTED_ENDPOINT_TYPE,
-        errorMessage: `Unsupported endpoint type ${request.endpointType}`,
+        errorMessage: `Unsupported endpoint type ${request.endpointType} in DescribeCluster: use 1 (brokers)`,
       }
     const { brokers: images, nodeId: own } = ports.metadata.image
     const brokersOf = request.includeFencedBrokers ? knownBrokers : reachableBrokers

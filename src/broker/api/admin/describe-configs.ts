@@ -126,7 +126,7 @@ function describe(
       if (resourceName === '') return invalid('The client metrics subscription name must not be empty')
       return { entries: clientMetricsConfigEntries(image.clientMetrics.get(resourceName) ?? new Map()) }
     default:
-      return invalid(`Unknown resource type ${resourceType}`)
+      return invalid(`Unknown resource type ${resourceType} in DescribeConfigs`)
   }
 }
 

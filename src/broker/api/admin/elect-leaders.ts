@@ -69,7 +69,7 @@ function wholeRefusal(electionType: number, timeoutMs: number): Omit<Result, 'pa
   if (electionType !== KINDS.preferred && electionType !== KINDS.unclean)
     return {
       errorCode: ERROR_CODES.INVALID_REQUEST,
-      errorMessage: `Unknown election type ${electionType}`,
+      errorMessage: `Unknown election type ${electionType}: use 0 (preferred leader) or 1 (unclean)`,
     }
   return timeoutMs <= 0 ? { errorCode: ERROR_CODES.REQUEST_TIMED_OUT, errorMessage: null } : null
 }

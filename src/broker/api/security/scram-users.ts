@@ -145,7 +145,7 @@ function askedTwice(user: string): Fault {
 function alteredTwice(user: string): Fault {
   return {
     errorCode: ERROR_CODES.DUPLICATE_RESOURCE,
-    errorMessage: `User ${quoted(user)} cannot be altered twice in one request`,
+    errorMessage: `The SCRAM credentials of user ${quoted(user)} cannot be altered twice in one request`,
   }
 }
 

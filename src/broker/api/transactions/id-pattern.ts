@@ -68,7 +68,8 @@ class Parser {
 
   parse(): Node {
     const node = this.#choice()
-    if (this.#at < this.#text.length) throw new PatternError('unmatched closing parenthesis in the pattern')
+    if (this.#at < this.#text.length)
+      throw new PatternError('unmatched closing parenthesis in the transactional id pattern')
     return node
   }
 
@@ -100,7 +101,8 @@ class Parser {
     const range = this.#range()
     if (range === null) return node
     this.#take('?')
-    if (this.#range() !== null) throw new PatternError('the pattern has a quantifier with nothing to repeat')
+    if (this.#range() !== null)
+      throw new PatternError('the transactional id pattern has a quantifier with nothing to repeat')
     return { kind: 'repeat', node, ...range }
   }
 
@@ -115,7 +117,7 @@ class Parser {
     const max =
       braces[2] === undefined ? min : braces[3] === '' ? Number.POSITIVE_INFINITY : Number(braces[3])
     const isSane = min <= REPEAT_MAX && max >= min && (max <= REPEAT_MAX || max === Number.POSITIVE_INFINITY)
-    if (!isSane) throw new PatternError('invalid repetition count in the pattern')
+    if (!isSane) throw new PatternError('invalid repetition count in the transactional id pattern')
     return { min, max }
   }
 
@@ -126,7 +128,7 @@ class Parser {
     if (this.#take('.')) return { kind: 'character', test: (code) => code !== 10 }
     if (this.#take('[')) return { kind: 'character', test: this.#class() }
     if (/[*+?]/.test(this.#peek()))
-      throw new PatternError('the pattern has a quantifier with nothing to repeat')
+      throw new PatternError('the transactional id pattern has a quantifier with nothing to repeat')
     const character = this.#character()
     return {
       kind: 'character',
@@ -136,10 +138,12 @@ class Parser {
 
   #group(): Node {
     if (this.#peek() === '?' && !this.#take('?:'))
-      throw new PatternError('unsupported group syntax in the pattern')
-    if (++this.#depth > GROUP_DEPTH_MAX) throw new PatternError('groups in the pattern are nested too deeply')
+      throw new PatternError('unsupported group syntax in the transactional id pattern')
+    if (++this.#depth > GROUP_DEPTH_MAX)
+      throw new PatternError('groups in the transactional id pattern are nested too deeply')
     const node = this.#choice()
-    if (!this.#take(')')) throw new PatternError('missing closing parenthesis in the pattern')
+    if (!this.#take(')'))
+      throw new PatternError('missing closing parenthesis in the transactional id pattern')
     this.#depth--
     return node
   }
@@ -147,15 +151,17 @@ class Parser {
   /** Reads one character, escaped or not, or a class of them. */
   #character(): number | Test {
     if (!this.#take('\\')) {
-      if (this.#at >= this.#text.length) throw new PatternError('unexpected end of the pattern')
+      if (this.#at >= this.#text.length)
+        throw new PatternError('unexpected end of the transactional id pattern')
       return this.#text.charCodeAt(this.#at++)
     }
     const escaped = this.#peek()
     this.#at++
-    if (escaped === '') throw new PatternError('the pattern ends with a backslash')
+    if (escaped === '') throw new PatternError('the transactional id pattern ends with a backslash')
     const test = CLASS_ESCAPES[escaped] ?? CONTROL_ESCAPES[escaped]
     if (test !== undefined) return test
-    if (isWord(escaped.charCodeAt(0))) throw new PatternError('unknown escape sequence in the pattern')
+    if (isWord(escaped.charCodeAt(0)))
+      throw new PatternError('unknown escape sequence in the transactional id pattern')
     return escaped.charCodeAt(0)
   }
 
@@ -172,7 +178,7 @@ class Parser {
       this.#at++
       const high = this.#character()
       if (typeof high !== 'number' || high < low)
-        throw new PatternError('invalid character range in the pattern')
+        throw new PatternError('invalid character range in the transactional id pattern')
       tests.push((code) => code >= low && code <= high)
     }
     this.#at++
@@ -183,7 +189,7 @@ class Parser {
 
 /** Adds the steps of a node that go on at `next`; returns where they begin. */
 function compile(node: Node, next: number, steps: Step[]): number {
-  if (steps.length > STEPS_MAX) throw new PatternError('the pattern is too large')
+  if (steps.length > STEPS_MAX) throw new PatternError('the transactional id pattern is too large')
   const add = (step: Step): number => steps.push(step) - 1
   switch (node.kind) {
     case 'character':

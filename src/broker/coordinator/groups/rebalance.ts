@@ -115,7 +115,7 @@ const GENERATION_MAX = 2 ** 31 - 1
 
 function firstJoined(group: Group): Member {
   for (const member of group.members.values()) if (member.joinTicket !== null) return member
-  assert(false, 'at least one group member must have joined')
+  assert(false, 'at least one group member must have joined when a rebalance completes')
 }
 
 function becomeEmpty(group: Group, now: Now, out: Outcome): void {

@@ -44,7 +44,7 @@ export function recountRoute(port: Port): HttpRoute {
       if (running !== null)
         return problem(
           'not-ready',
-          'another recount is running on this broker; try again when it has finished',
+          'another recount (verification of counter values) is running on this broker; try again when it has finished',
         )
       running = request
       const end = (): void => {
@@ -74,7 +74,7 @@ async function begin(
   if (names.length > RECOUNT_MAX)
     return problem(
       'bad-request',
-      `a recount covers at most ${RECOUNT_MAX} counters; select fewer with a prefix`,
+      `a recount (verification of counter values) covers at most ${RECOUNT_MAX} counters; select fewer with a prefix`,
     )
   const accounts = (await port.isUnused()) ? [] : await accountsOf(port, namespace, names)
   if ('refused' in accounts) return refusedProblem(accounts)

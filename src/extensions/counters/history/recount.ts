@@ -35,11 +35,14 @@ interface Plan {
   unseen: string | null
 }
 
-const GONE = "some counted records have been deleted from the counter's topic"
+const GONE =
+  'some counted records have been deleted from the topic that feeds this counter, so its value cannot be verified'
 const NO_HISTORY =
-  'the namespace has no history of direct increments or resets for this counter (see history_retention)'
-const OTHER_TOPIC = "the counter's topic was deleted or no longer has counter.enable=true"
-const UNREADABLE = "the counter's topic is currently unreadable"
+  'the namespace has no history of direct increments or resets for this counter, so its value cannot be verified (see the namespace setting history_retention)'
+const OTHER_TOPIC =
+  'the topic that fed this counter was deleted or no longer has counter.enable=true, so its value cannot be verified'
+const UNREADABLE =
+  'the topic that feeds this counter is currently unreadable, so its value cannot be verified'
 /** Pages between two signs of life. */
 const PAGES_PER_SIGN = 100
 

@@ -11,5 +11,5 @@ export const RECOUNTED: JsonSchema = {
   type: 'string',
   contentMediaType: 'text/event-stream',
   description:
-    'Server-sent events: one for each counter that differs or could not be verified, then one with the totals.',
+    'Server-sent events: one for each counter whose stored value differs from its recomputed value or could not be verified, then one with the totals.',
 }

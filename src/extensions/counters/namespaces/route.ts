@@ -34,13 +34,13 @@ const NAMESPACES: JsonSchema = {
             ['name', 'counters'],
           ),
         },
-        description: 'The namespaces, sorted by name.',
+        description: 'The counter namespaces, sorted by name.',
       },
       next: NEXT_PAGE,
     },
     ['namespaces', 'next'],
   ),
-  description: 'A page of namespaces, including those that have settings but no counters.',
+  description: 'A page of counter namespaces, including those that have settings but no counters.',
 }
 
 /** The HTTP route that lists the namespaces of counters; see docs/guides/counters.md. */

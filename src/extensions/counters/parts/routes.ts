@@ -76,7 +76,10 @@ async function merge(counters: Counters, request: HttpRequest): Promise<HttpAnsw
   const { origin, epoch, up, down } = request.body as { readonly origin: string } & Part
   const missing = Object.keys(FIELDS).find((field) => !Object.hasOwn(request.body as object, field))
   if (missing !== undefined)
-    return problem('bad-request', `${missing} is required: a counter merge needs origin, epoch, up and down`)
+    return problem(
+      'bad-request',
+      `${missing} is required: merging another cluster's contribution to a counter needs the fields origin, epoch, up and down`,
+    )
   const part = { epoch, up: amountOf(up, 0), down: amountOf(down, 0) }
   const changed = await counters.change(namespace, [{ kind: 'merge', name, origin, part }], request)
   if (isRefused(changed))

@@ -9,15 +9,20 @@ const PART_FIELDS: Readonly<Record<string, JsonSchema>> = {
   epoch: {
     type: 'integer',
     minimum: 0,
-    description: 'Increases when the counter is reset. A part with a higher epoch replaces the earlier part.',
+    description:
+      "Increases when the counter is reset. In a merge, a cluster's contribution with a higher epoch replaces its earlier one.",
   },
-  up: { ...AMOUNT, description: 'The sum of all positive increments.' },
-  down: { ...AMOUNT, description: 'The sum of all negative increments, as an absolute value.' },
+  up: { ...AMOUNT, description: 'The sum of all positive increments that one cluster made to the counter.' },
+  down: {
+    ...AMOUNT,
+    description:
+      'The sum of all negative increments that one cluster made to the counter, as an absolute value.',
+  },
 }
 const PART: JsonSchema = {
   ...object(PART_FIELDS, ['epoch', 'up', 'down']),
   title: 'CounterPart',
-  description: "One cluster's contribution to a counter.",
+  description: "One cluster's contribution to a counter that several clusters increment.",
 }
 
 /** The parts of a counter. */
@@ -30,12 +35,13 @@ export const PARTS: JsonSchema = {
       imported: {
         type: 'object',
         additionalProperties: PART,
-        description: 'The contributions merged from other clusters, by origin name.',
+        description:
+          'The contributions to this counter that were merged from other clusters, by cluster name (`origin`).',
       },
     },
     ['name', 'own', 'imported'],
   ),
-  description: "Each cluster's contribution to the counter.",
+  description: "Each cluster's contribution to a counter that several clusters increment.",
 }
 
 /** A part that is brought in. */
@@ -46,18 +52,20 @@ export const BROUGHT_PART: JsonSchema = {
       origin: {
         type: 'string',
         pattern: NAMESPACE.source,
-        description: 'Your name for the source cluster. Use the same name in every merge.',
+        description:
+          'Your name for the cluster whose counter contribution you are merging. Use the same name in every merge.',
       },
       ...PART_FIELDS,
     },
     ['origin', 'epoch', 'up', 'down'],
   ),
-  description: "The `own` part of the counter in another cluster, with that cluster's name.",
+  description:
+    "Another cluster's contribution to the counter (`own` in its response to `getCounterParts`), with that cluster's name.",
 }
 
 /** The counter after a part was brought in. */
 export const MERGED: JsonSchema = {
   title: 'Counter',
   ...object({ name: NAME, value: VALUE }, ['name', 'value']),
-  description: 'The counter after the merge.',
+  description: "The counter after another cluster's contribution was merged into it.",
 }

@@ -15,7 +15,8 @@ export function uniqueCommands(counters: AskedCounters, unions: Unions): readonl
     {
       name: 'PFADD',
       usage: 'key element ...',
-      summary: "Adds elements to a counter's distinct count; returns 1 if the estimate changed, otherwise 0",
+      summary:
+        "Adds elements to a counter's distinct count (HyperLogLog); returns 1 if the estimate changed, otherwise 0",
       needs: WRITING,
       handle(call) {
         const counter = counters.counterOf(call, 0)
@@ -35,7 +36,8 @@ export function uniqueCommands(counters: AskedCounters, unions: Unions): readonl
     {
       name: 'PFMERGE',
       usage: 'key key ...',
-      summary: 'Merges the distinct elements of the other counters into the first counter',
+      summary:
+        'Merges the distinct elements of the other listed counters into the distinct count (HyperLogLog) of the first',
       needs: (call) => [...WRITING(call), ...rightsOnKeys('read', 1)(call)],
       async handle(call) {
         const target = counters.counterOf(call, 0)

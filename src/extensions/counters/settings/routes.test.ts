@@ -74,7 +74,7 @@ describe('settings of a namespace of counters over HTTP', () => {
     [{ ttl: 'soon' }, 'ttl must be a duration'],
     [{ ttl: '1500ms' }, 'ttl must be a duration'],
     [{ zone: 'Mars/Olympus', windows: true }, 'zone must be an IANA time zone name'],
-    [{ zone: 'Europe/Berlin' }, 'the setting "zone" requires "windows"'],
+    [{ zone: 'Europe/Berlin' }, 'the counter namespace setting "zone" requires "windows"'],
     [{ window: true }, 'unknown field "window"'],
     [[], 'expected a JSON object'],
   ])('are refused with what to do: %j', async (body, detail) => {

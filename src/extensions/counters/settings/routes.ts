@@ -116,7 +116,7 @@ async function change(
   if (isKept) return answer(decided)
   return problem(
     'not-ready',
-    'the namespace settings have not reached every counter partition yet; send the request again',
+    'the counter namespace settings have not reached every partition that stores counters yet; send the request again',
   )
 }
 

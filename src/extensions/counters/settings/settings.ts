@@ -31,7 +31,7 @@ export function readSettings(body: unknown): Settings | string {
   if (problem !== null) return problem
   const settings = body as Settings
   if (settings.zone !== undefined && settings.windows !== true)
-    return 'the setting "zone" requires "windows" to be enabled, because it sets the day boundaries of time windows'
+    return 'the counter namespace setting "zone" requires "windows" to be enabled, because it sets the day boundaries of time windows'
   return settings
 }
 

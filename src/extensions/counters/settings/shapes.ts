@@ -8,11 +8,11 @@ export const SETTINGS: JsonSchema = {
     windows: {
       type: 'boolean',
       description:
-        'If true, time windows are tracked for every counter in the namespace, starting with its first increment.',
+        'If true, totals for recent time windows, such as the last 5 minutes, are tracked for every counter in the namespace, starting with its first increment.',
     },
     zone: {
       type: 'string',
-      description: 'The IANA time zone for day boundaries in time windows. Default: UTC.',
+      description: 'The IANA time zone for day boundaries in the time windows of counters. Default: UTC.',
     },
     ttl: {
       type: 'string',
@@ -22,7 +22,8 @@ export const SETTINGS: JsonSchema = {
     history_retention: {
       type: 'string',
       pattern: LENGTH.source,
-      description: 'The minimum time to keep the increment history that a recount needs, such as `30d`.',
+      description:
+        'The minimum time to keep the increment history of counters, such as `30d`. A recount uses this history to verify counter values.',
     },
   },
   title: 'CounterSettings',

@@ -10,7 +10,7 @@ export const ELEMENTS: JsonSchema = {
   minItems: 1,
   maxItems: ADDITIONS_MAX,
   items: { type: 'string' },
-  description: 'Up to 1,000 elements to add.',
+  description: "Up to 1,000 elements, such as visitor IDs, to add to a counter's distinct count.",
 }
 
 /** The answer to that. */
@@ -21,13 +21,13 @@ export const ELEMENTS_ADDED: JsonSchema = {
       changed: {
         type: 'boolean',
         description:
-          'False if the elements did not change the sketch, which usually means that all were added before.',
+          "False if the elements did not change the counter's HyperLogLog sketch, which usually means that all were added before.",
       },
     },
     ['name', 'changed'],
   ),
   title: 'UniquesUpdateResult',
-  description: 'The elements were added.',
+  description: "The elements were added to the counter's distinct count.",
 }
 
 /** The query of an estimate. */
@@ -35,7 +35,8 @@ export const UNIQUES_QUERY: Readonly<Record<string, JsonSchema>> = {
   ...MODE,
   window: {
     ...SHOW_QUERY['window']!,
-    description: 'Also return the distinct count for this recent time window, such as `5m`.',
+    description:
+      "Also return the counter's number of distinct elements for this recent time window, such as `5m`.",
   },
   names: {
     type: 'string',
@@ -53,7 +54,7 @@ export const UNIQUES: JsonSchema = {
         type: 'integer',
         minimum: 0,
         description:
-          'The estimated number of distinct elements: nearly exact up to 3,000, with a standard error of about 0.8% above that.',
+          'The estimated number of distinct elements added to the counter: nearly exact up to 3,000, with a standard error of about 0.8% above that.',
       },
       window: {
         title: 'UniquesWindow',
@@ -63,37 +64,38 @@ export const UNIQUES: JsonSchema = {
               type: 'integer',
               minimum: 0,
               description:
-                'The estimated number of distinct elements added since `since_ms`, with a standard error of about 1.6%.',
+                'The estimated number of distinct elements added to the counter since the start of the time window (`since_ms`), with a standard error of about 1.6%.',
             },
             since_ms: {
               type: 'integer',
-              description: 'The start of the window, in milliseconds since the Unix epoch.',
+              description: "The start of the counter's time window, in milliseconds since the Unix epoch.",
             },
           },
           ['uniques', 'since_ms'],
         ),
-        description: 'The distinct count for the requested time window.',
+        description: 'The number of distinct elements added to the counter in the requested time window.',
       },
       ...STANDING,
     },
     ['name', 'uniques'],
   ),
   title: 'Uniques',
-  description: 'The estimated number of distinct elements.',
+  description: 'The estimated number of distinct elements added to a counter.',
 }
 
 /** The answer to additions of which nothing more is to be told. */
 export const ADDED: JsonSchema = {
   ...object({ name: NAME }, ['name']),
   title: 'SketchUpdateResult',
-  description: 'The data was added to the counter.',
+  description: "The items or values were added to the counter's top-k list or quantile sketch.",
 }
 
 const ITEM: JsonSchema = {
   type: 'string',
   minLength: 1,
   maxLength: 200,
-  description: 'The item: a string without control characters.',
+  description:
+    "An item in a counter's top-k list, such as a search term: a string without control characters.",
 }
 
 /** The body by which items are added. */
@@ -103,7 +105,8 @@ export const ITEMS: JsonSchema = {
   maxItems: ADDITIONS_MAX,
   items: {
     title: 'TopItemInput',
-    description: 'An item to count once, or an object with an item and its number of occurrences.',
+    description:
+      "An item to count once in a counter's top-k list, or an object with an item and its number of occurrences.",
     anyOf: [
       ITEM,
       {
@@ -111,14 +114,18 @@ export const ITEMS: JsonSchema = {
         ...exactObject(
           {
             item: ITEM,
-            by: { type: 'integer', minimum: 1, description: 'The number of occurrences to add. Default: 1.' },
+            by: {
+              type: 'integer',
+              minimum: 1,
+              description: 'The number of occurrences of the item to add to the top-k list. Default: 1.',
+            },
           },
           ['item'],
         ),
       },
     ],
   },
-  description: 'Up to 1,000 items to add.',
+  description: "Up to 1,000 items to add to a counter's top-k list.",
 }
 
 export const TOP_QUERY: Readonly<Record<string, JsonSchema>> = {
@@ -128,7 +135,7 @@ export const TOP_QUERY: Readonly<Record<string, JsonSchema>> = {
     minimum: 1,
     maximum: 1_000,
     default: 10,
-    description: 'The maximum number of items to return.',
+    description: 'The maximum number of top-k items to return.',
   },
 }
 
@@ -144,24 +151,28 @@ export const TOP: JsonSchema = {
           ...object(
             {
               item: ITEM,
-              count: { type: 'integer', description: 'The number of occurrences, as an upper bound.' },
+              count: {
+                type: 'integer',
+                description: 'The number of occurrences of the top-k item, as an upper bound.',
+              },
               error: {
                 type: 'integer',
                 minimum: 0,
-                description: 'The maximum amount by which `count` overestimates the true count.',
+                description:
+                  'The maximum amount by which `count` overestimates the true count of the top-k item.',
               },
             },
             ['item', 'count', 'error'],
           ),
         },
-        description: 'The items, most frequent first.',
+        description: "The counter's top-k items, most frequent first.",
       },
       ...STANDING,
     },
     ['name', 'top'],
   ),
   title: 'TopItems',
-  description: 'The most frequent items.',
+  description: "The most frequent items in a counter's top-k list.",
 }
 
 /** The body by which values are added. */
@@ -170,7 +181,7 @@ export const VALUES: JsonSchema = {
   minItems: 1,
   maxItems: ADDITIONS_MAX,
   items: { type: 'number', minimum: -1e15, maximum: 1e15 },
-  description: 'Up to 1,000 values to add.',
+  description: "Up to 1,000 values to add to a counter's quantile sketch.",
 }
 
 export const QUANTILES_QUERY: Readonly<Record<string, JsonSchema>> = {
@@ -187,7 +198,11 @@ export const QUANTILES: JsonSchema = {
   ...object(
     {
       name: NAME,
-      count: { type: 'integer', minimum: 0, description: 'The number of values added.' },
+      count: {
+        type: 'integer',
+        minimum: 0,
+        description: "The number of values added to the counter's quantile sketch.",
+      },
       quantiles: {
         type: 'array',
         items: {
@@ -210,5 +225,5 @@ export const QUANTILES: JsonSchema = {
     ['name', 'count', 'quantiles'],
   ),
   title: 'Quantiles',
-  description: 'The requested quantiles.',
+  description: 'The requested quantiles of the values recorded in a counter.',
 }

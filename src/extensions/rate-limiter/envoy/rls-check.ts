@@ -24,11 +24,12 @@ export class RlsCheck {
     { domain, descriptors, hitsAddend }: RlsRequest,
     request: HttpRequest | null,
   ): Promise<readonly RlsStatus[] | string> {
-    if (!isName(domain)) return `domain must ${NAME_FORM}`
+    if (!isName(domain)) return `the rate limit domain must ${NAME_FORM}`
     if (descriptors.length === 0 || descriptors.length > DESCRIPTORS_MAX)
       return `the rate limit request must contain 1 to ${DESCRIPTORS_MAX} descriptors`
     const checks = descriptors.map((descriptor) => checkOf(descriptor, hitsAddend === 0 ? 1 : hitsAddend))
-    if (checks.some(({ cost }) => cost > AMOUNT_MAX)) return `hits_addend must be at most ${AMOUNT_MAX}`
+    if (checks.some(({ cost }) => cost > AMOUNT_MAX))
+      return `the Envoy rate limit cost hits_addend must be at most ${AMOUNT_MAX}`
     const reply = await this.#limits.check(domain, checks, request)
     return checks.map((check, index) => {
       const result = isRefused(reply) ? null : reply.results[index]!

@@ -11,13 +11,13 @@ function hits(description: string): JsonSchema {
   return { ...number, type: ['integer', 'string'], pattern: '^\\d{1,10}$', [DESCRIBED_AS]: number }
 }
 
-const HITS = hits('The cost charged for each descriptor. If 0 or omitted, the cost is 1.')
+const HITS = hits('The rate limit quota charged for each Envoy descriptor. If 0 or omitted, the cost is 1.')
 const OWN_HITS = hits(
-  'The cost for this descriptor only. It is charged even if it exceeds the remaining quota. 0 reads the quota without using it.',
+  'The rate limit cost for this Envoy descriptor only. It is charged even if it exceeds the remaining quota. 0 reads the quota without using it.',
 )
 const IS_NEGATIVE: JsonSchema = {
   type: 'boolean',
-  description: 'If true, the hits are refunded instead of charged.',
+  description: 'If true, the cost (`hitsAddend`) is refunded to the rate limit instead of charged.',
 }
 const TEXT: JsonSchema = { type: 'string' }
 
@@ -61,11 +61,11 @@ const REQUEST: JsonSchema = {
   ...message(
     'RateLimitRequest',
     {
-      domain: { type: 'string', description: 'The domain (namespace) of the limits.' },
+      domain: { type: 'string', description: 'The domain (namespace) of the rate limits.' },
       descriptors: {
         type: 'array',
         description:
-          'The descriptors to check. Each is checked independently against every limit whose `match` it satisfies.',
+          'The Envoy descriptors (lists of request attributes) to check. Each is checked independently against every rate limit whose `match` field it satisfies.',
         items: DESCRIPTOR,
       },
       hitsAddend: HITS,
@@ -86,7 +86,7 @@ const RESPONSE: JsonSchema = {
     overallCode: CODE,
     statuses: {
       type: 'array',
-      description: 'One status per descriptor, in request order.',
+      description: 'One rate limit status per Envoy descriptor, in request order.',
       items: {
         title: 'DescriptorStatus',
         type: 'object',
@@ -107,7 +107,7 @@ const RESPONSE: JsonSchema = {
           limitRemaining: { type: 'integer' },
           durationUntilReset: {
             ...TEXT,
-            description: 'The time until more quota is available, in seconds, such as `0.1s`.',
+            description: 'The time until more rate limit quota is available, in seconds, such as `0.1s`.',
           },
         },
       },

@@ -121,7 +121,7 @@ describe('a broker that does not lead a domain', () => {
       { allowed: true, remaining: 0 },
       { allowed: false, refusedBy: ['strict'] },
       { allowed: false, refusedBy: ['eventual'] },
-      { error: 'limit none does not exist' },
+      { error: 'rate limit none does not exist' },
     ])
   })
 

@@ -9,7 +9,7 @@ import { KEY_FAULT, keyOf } from './key-argument.ts'
 import { limitReply } from './limit-reply.ts'
 import { TurnBatch } from './turn-batch.ts'
 
-const COST_FAULT = respError(`ERR cost must be an integer from 0 to ${AMOUNT_MAX}`)
+const COST_FAULT = respError(`ERR the rate limit cost must be an integer from 0 to ${AMOUNT_MAX}`)
 
 /** The command for limits that are kept by the broker. Its reply is that of CL.THROTTLE. */
 export function checkCommand(limits: LocalLimits): RespCommand {
@@ -35,7 +35,9 @@ export function checkCommand(limits: LocalLimits): RespCommand {
     handle(call) {
       const [domain, name, ...rest] = limitOf(call)
       if (rest.length > 0 || !isName(domain) || !isName(name))
-        return respError(`ERR invalid limit name: use name or domain/name, where each part must ${NAME_FORM}`)
+        return respError(
+          `ERR invalid rate limit name: use name or domain/name, where each part must ${NAME_FORM}`,
+        )
       const key = keyOf(call, 1)
       if (key === null) return KEY_FAULT
       const cost = call.count === 3 ? call.integer(2) : 1

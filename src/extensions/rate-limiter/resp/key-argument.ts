@@ -1,7 +1,7 @@
 import { type RespCall, respError } from '../../../base/resp-command.ts'
 import { isText } from '../rule.ts'
 
-export const KEY_FAULT = respError('ERR the key must be a UTF-8 string of at most 256 characters')
+export const KEY_FAULT = respError('ERR the rate limit key must be a UTF-8 string of at most 256 characters')
 
 /** The key that a client of Redis names; null: it can be none. */
 export function keyOf(call: RespCall, index: number): string | null {

@@ -73,7 +73,9 @@ describe('CL.THROTTLE', () => {
     ['ann', 1, 1, 1, 1e9],
     ['ann', 1, 1, 367 * 86_400],
   ])('refuses numbers that are no limit: %j %j %j %j', async (...args) => {
-    await expect(throttle(...args)).rejects.toThrow(/^ERR max_burst and quantity must be integers/)
+    await expect(throttle(...args)).rejects.toThrow(
+      /^ERR CL\.THROTTLE max_burst and quantity must be integers/,
+    )
   })
 
   it('refuses a key that is too long', async () => {
@@ -98,7 +100,7 @@ describe('LIMIT.CHECK', () => {
     const answers = (await pipeline.exec())!.map(([error, answer]) => error?.message ?? answer)
     expect(answers).toEqual([
       [0, 3, 2, -1, 1200],
-      'ERR limit none does not exist',
+      'ERR rate limit none does not exist',
       [0, 3, 1, -1, 1200],
       [0, 1, 0, -1, 3600],
       [0, 3, 0, -1, 1200],
@@ -108,7 +110,7 @@ describe('LIMIT.CHECK', () => {
 
   it('refuses what can be no name, key or cost', async () => {
     await expect(check('a/b/c', 'ann')).rejects.toThrow(
-      /^ERR invalid limit name: use name or domain\/name, where each part must have/,
+      /^ERR invalid rate limit name: use name or domain\/name, where each part must have/,
     )
     await expect(check('login', 'k'.repeat(257))).rejects.toThrow('at most 256 characters')
     await expect(check('login', 'ann', -1)).rejects.toThrow('cost must be an integer')

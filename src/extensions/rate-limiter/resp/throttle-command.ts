@@ -18,7 +18,7 @@ import { TurnBatch } from './turn-batch.ts'
 const DOMAIN = 'resp'
 const PERIOD_S_MAX = 366 * 24 * 3600
 const NUMBERS_FAULT = respError(
-  `ERR max_burst and quantity must be integers from 0 to ${AMOUNT_MAX - 1}, count from 1 to ${AMOUNT_MAX - 1}, and period from 1 to ${PERIOD_S_MAX} seconds`,
+  `ERR CL.THROTTLE max_burst and quantity must be integers from 0 to ${AMOUNT_MAX - 1}, count from 1 to ${AMOUNT_MAX - 1}, and period from 1 to ${PERIOD_S_MAX} seconds`,
 )
 
 /** redis-cell's command: a check that says itself how much may pass. */

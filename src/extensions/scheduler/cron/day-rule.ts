@@ -53,7 +53,7 @@ function daysOfMonth(reader: FieldReader, field: Part): DaysOf {
       if (before > BEFORE_LAST_MAX)
         reader.fault(
           item.position,
-          `L-${before} is out of range: the offset from the last day of the month must be at most ${BEFORE_LAST_MAX}`,
+          `cron day L-${before} is out of range: the offset from the last day of the month must be at most ${BEFORE_LAST_MAX}`,
         )
       special.push((length) => (before < length ? 1 << (length - before - 1) : 0))
     } else if (nearest !== null) {
@@ -97,7 +97,7 @@ function daysOfWeek(reader: FieldReader, field: Part): DaysOf {
     if (!isLast && !/^[1-5]$/.test(ordinal))
       reader.fault(
         item.position + named.length + 1,
-        `${named}# must be followed by 1 to 5, or L for the last in the month, got ${ordinal || 'nothing'}`,
+        `cron weekday ${named}# must be followed by 1 to 5, or L for the last in the month, got ${ordinal || 'nothing'}`,
       )
     special.push((length, first) => {
       const firstDay = (weekday - first + WEEK) % WEEK

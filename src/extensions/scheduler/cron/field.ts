@@ -152,7 +152,10 @@ export class FieldReader {
   /** A number below `count` that follows from the schedule's name, and is another one in each field. */
   #hashOf({ label }: FieldKind, { position }: Part, count: number): number {
     if (this.#name === null)
-      this.fault(position, 'H and ~ are derived from a hash of the schedule name: specify --name')
+      this.fault(
+        position,
+        'the cron values H and ~ are derived from a hash of the schedule name: specify --name',
+      )
     return hashBelow(`${label}\n${this.#name}`, count)
   }
 }

@@ -82,19 +82,27 @@ describe('a pattern', () => {
       8,
       'the day of the week is missing before L or #: for example, FRIL is the last Friday of the month',
     ],
-    ['0 0 * * MON#6', 12, 'MON# must be followed by 1 to 5, or L for the last in the month, got 6'],
-    ['0 0 30 2 *', 4, 'the pattern would never run: that day does not occur in any of the selected months'],
+    [
+      '0 0 * * MON#6',
+      12,
+      'cron weekday MON# must be followed by 1 to 5, or L for the last in the month, got 6',
+    ],
+    [
+      '0 0 30 2 *',
+      4,
+      'the cron pattern would never run: that day does not occur in any of the selected months',
+    ],
     [
       '0 0 31 4,6,9,11 *',
       4,
-      'the pattern would never run: that day does not occur in any of the selected months',
+      'the cron pattern would never run: that day does not occur in any of the selected months',
     ],
     [
       '0 0 0 29 2 * 2026-2027',
       6,
-      'the pattern would never run: that day does not occur in any of the selected months',
+      'the cron pattern would never run: that day does not occur in any of the selected months',
     ],
-    ['0 H * * *', 2, 'H and ~ are derived from a hash of the schedule name: specify --name'],
+    ['0 H * * *', 2, 'the cron values H and ~ are derived from a hash of the schedule name: specify --name'],
     [
       ' 0 0 * *',
       1,
@@ -204,8 +212,14 @@ describe('a schedule', () => {
       { exclude: new Array(21).fill('* * 1 * *') },
       'too many exclusions: a schedule can exclude at most 20 patterns and 1000 dates',
     ],
-    [{ limit: 3 }, 'a schedule with a run limit also needs a start time to count from'],
-    [{ jitterMs: 5 }, 'jitter is derived from a hash of the schedule name: specify --name'],
+    [
+      { limit: 3 },
+      'a schedule with a run limit (maximum number of runs) also needs a start time to count from',
+    ],
+    [
+      { jitterMs: 5 },
+      'the jitter (delay of each run) is derived from a hash of the schedule name: specify --name',
+    ],
     [{ zone: 'Mars' }, 'unknown time zone Mars: use an IANA name such as Europe/Berlin'],
   ])('with %o is refused', (settings, message) => {
     expect(faultOf('@daily', settings)).toEqual({ message, position: null })

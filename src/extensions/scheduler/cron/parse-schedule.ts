@@ -61,7 +61,9 @@ export function parseSchedule(
   const zone = zoneOf(named, settings.zone, zones)
   if (zone instanceof ScheduleFault) return zone
   if (jitterMs > 0 && name === null)
-    return new ScheduleFault('jitter is derived from a hash of the schedule name: specify --name')
+    return new ScheduleFault(
+      'the jitter (delay of each run) is derived from a hash of the schedule name: specify --name',
+    )
   const excluded = exclusionsOf(settings.exclude ?? [], name)
   if (excluded instanceof ScheduleFault) return excluded
   const schedule = { timetable, zone, dst, name, jitterMs, ...excluded, startMs, endMs }
@@ -90,7 +92,7 @@ function zoneOf(named: Part | null, set: string | undefined, zones: Zones): Time
   const position = named?.position ?? null
   if (named !== null && set !== undefined && named.text !== set)
     return new ScheduleFault(
-      `conflicting time zones: the schedule specifies ${set}, but its pattern specifies ${named.text}`,
+      `conflicting time zones: the schedule specifies ${set}, but its cron pattern specifies ${named.text}`,
       position,
     )
   const found = zones.find(named?.text ?? set ?? 'UTC')
@@ -208,9 +210,11 @@ function dayOf(date: string): number | null {
 /** A schedule that ends with the last of so many runs. */
 function limited(schedule: Schedule, { limit = 0, startMs }: ScheduleSettings): Schedule | ScheduleFault {
   if (startMs === undefined)
-    return new ScheduleFault('a schedule with a run limit also needs a start time to count from')
+    return new ScheduleFault(
+      'a schedule with a run limit (maximum number of runs) also needs a start time to count from',
+    )
   if (limit < 1 || limit > LIMIT_MAX)
-    return new ScheduleFault(`the run limit must be from 1 to ${LIMIT_MAX}, got ${limit}`)
+    return new ScheduleFault(`the schedule's run limit must be from 1 to ${LIMIT_MAX}, got ${limit}`)
   let lastMs = startMs
   let count = 0
   for (const at of runs(schedule, startMs - 1)) {

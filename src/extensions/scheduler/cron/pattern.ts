@@ -79,7 +79,7 @@ export class CronPattern {
     if (pattern.#mayHaveDays() && pattern.nextWall(0) !== null) return pattern
     faults.add(
       whole[3]!.position,
-      'the pattern would never run: that day does not occur in any of the selected months',
+      'the cron pattern would never run: that day does not occur in any of the selected months',
     )
     return null
   }

@@ -85,7 +85,7 @@ describe('a schedule that depends on others', () => {
     work('c')
     rig.pass(MINUTE)
     expect(rig.ask({ kind: 'show', id: 'b' })).toMatchObject({
-      state: { waitsFor: 'topic runs does not exist', schedule: { progress: { runs: 0, missed: 0 } } },
+      state: { waitsFor: 'target topic runs does not exist', schedule: { progress: { runs: 0, missed: 0 } } },
     })
     rig.restart()
     rig.hasTopic = true

@@ -92,7 +92,9 @@ export class WorkDesk {
         return this.#give(command.worker)
       case 'expire': {
         const run = this.#runOf(command)
-        const { error = 'the lease expired because the worker did not renew it' } = command
+        const {
+          error = 'the lease expired because the worker did not renew it while processing the schedule run',
+        } = command
         return run === undefined ? NOTHING : this.#failed(run, error, now)
       }
     }
@@ -127,7 +129,7 @@ export class WorkDesk {
       return this.#over(
         run,
         run.work.isCancelled ? 'cancelled' : 'failed',
-        'the run exceeded its deadline',
+        'the schedule run exceeded its deadline',
         now,
       )
     return this.#offered(run, now)

@@ -95,7 +95,7 @@ async function take(schedules: Schedules, request: HttpRequest): Promise<HttpAns
   if (reply.kind === 'too-many-workers')
     return problem(
       'too-many-workers',
-      `too many workers named ${worker} are waiting for a run: try again later`,
+      `too many workers named ${worker} are waiting for a schedule run: try again later`,
     )
   if (reply.kind !== 'taken') return jsonAnswer(200, { run: null })
   const { run, target } = reply
@@ -142,7 +142,7 @@ async function report(
   if (reply.kind !== 'run')
     return problem(
       'run-lost',
-      `token ${token} does not hold the lease on run ${runId}: the lease expired or the run has ended`,
+      `fencing token ${token} does not hold the lease on schedule run ${runId}: the lease expired or the run has ended`,
     )
   return jsonAnswer(200, runBody({ schedule: scheduleOf(runId), run: reply.run }))
 }

@@ -61,7 +61,7 @@ export class Choice {
     if (types !== undefined) {
       const wrong = types.find((type) => !/^(?:\*|[^*]+(?:\.\*)?)$/.test(type))
       if (wrong !== undefined)
-        return `invalid event type '${wrong}': use * alone or after the last dot, as in invoice.*`
+        return `invalid event type '${wrong}' in the webhook filter: use * alone or after the last dot, as in invoice.*`
       if (!types.includes('*')) tests.push(typeTest(types))
     }
     const read = projection === undefined ? null : projectionOf(projection)

@@ -30,13 +30,13 @@ type Test = (value: unknown) => boolean
 export function testOf(condition: Condition): ((record: LookedAt) => boolean) | string {
   const { header, path } = condition
   if ((header === undefined) === (path === undefined))
-    return 'a filter condition must have exactly one of header and path'
+    return 'a webhook filter condition must have exactly one of header and path'
   // A later release may know more: without it records would be sent that are not wanted.
   const unknown = Object.keys(condition).find((name) => !MEMBERS.has(name))
-  if (unknown !== undefined) return `unknown field ${unknown} in a filter condition`
+  if (unknown !== undefined) return `unknown field ${unknown} in a webhook filter condition`
   const tests = testsOf(condition)
   if (tests.length === 0)
-    return `the filter condition on ${header ?? path} has no operator: add in, not_in, exists, prefix, at_least or at_most`
+    return `the webhook filter condition on ${header ?? path} has no operator: add in, not_in, exists, prefix, at_least or at_most`
   if (header !== undefined) return (record) => holds(tests, record.header(header))
   const parts = jsonPathOf(path!)
   if (parts === null) return pathProblem(path!)

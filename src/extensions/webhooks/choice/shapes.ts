@@ -9,7 +9,7 @@ const TEXT_MAX = 1_000
 const PATH: JsonSchema = {
   type: 'string',
   maxLength: TEXT_MAX,
-  description: 'A JSON path that selects a single value, such as `$.data.items[0].id`.',
+  description: 'A JSON path that selects a single value in a JSON record, such as `$.data.items[0].id`.',
 }
 const VALUES: JsonSchema = {
   type: 'array',
@@ -29,39 +29,50 @@ const CONDITION: JsonSchema = {
       header: {
         type: 'string',
         maxLength: TEXT_MAX,
-        description: 'The record header to test. If the header is repeated, the last value is used.',
+        description:
+          'The record header that the webhook filter tests. If the header is repeated, the last value is used.',
       },
       path: {
         ...PATH,
-        description: 'The JSON path of the field to test in the record value, such as `$.data.items[0].id`.',
+        description:
+          'The JSON path of the field that the webhook filter tests in the record value, such as `$.data.items[0].id`.',
       },
-      in: { ...VALUES, description: 'Matches if the value equals one of these values.' },
-      not_in: { ...VALUES, description: 'Matches if the value is missing or equals none of these values.' },
+      in: {
+        ...VALUES,
+        description: 'The webhook filter matches if the header or field equals one of these values.',
+      },
+      not_in: {
+        ...VALUES,
+        description:
+          'The webhook filter matches if the header or field is missing or equals none of these values.',
+      },
       exists: {
         type: 'boolean',
         description:
-          'If true, matches when the header or field is present. If false, matches when it is missing.',
+          'If true, the webhook filter matches when the header or field is present. If false, matches when it is missing.',
       },
       prefix: {
         type: 'string',
         maxLength: TEXT_MAX,
-        description: 'Matches if the value is a string that starts with this prefix.',
+        description:
+          'The webhook filter matches if the header or field is a string that starts with this prefix.',
       },
       at_least: {
         type: 'number',
         description:
-          'Matches if the value is a number or numeric string greater than or equal to this number.',
+          'The webhook filter matches if the header or field is a number or numeric string greater than or equal to this number.',
       },
       at_most: {
         type: 'number',
-        description: 'Matches if the value is a number or numeric string less than or equal to this number.',
+        description:
+          'The webhook filter matches if the header or field is a number or numeric string less than or equal to this number.',
       },
     },
     [],
   ),
   title: 'WebhookCondition',
   description:
-    'A filter condition on either a record header or a JSON path. All of its operators must match. A path condition never matches a record that is not JSON or is larger than 1 MiB.',
+    'A webhook filter condition on either a record header or a JSON path. All of its operators must match. A path condition never matches a record that is not JSON or is larger than 1 MiB.',
 }
 
 /** The members of a webhook's settings that say which records it gets, and what of them. */
@@ -72,13 +83,14 @@ export const CHOICE_MEMBERS: Readonly<Record<string, JsonSchema>> = {
     maxItems: VALUES_MAX,
     items: { type: 'string', minLength: 1, maxLength: TEXT_MAX },
     description:
-      'Deliver only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records.',
+      'The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records.',
   },
   filter: {
     type: 'array',
     maxItems: CONDITIONS_MAX,
     items: CONDITION,
-    description: 'Deliver only records that match all of these conditions. Default: all records.',
+    description:
+      'The webhook delivers only records that match all of these conditions. Default: all records.',
   },
   projection: {
     type: 'object',
@@ -87,6 +99,6 @@ export const CHOICE_MEMBERS: Readonly<Record<string, JsonSchema>> = {
     propertyNames: { type: 'string', maxLength: TEXT_MAX },
     additionalProperties: PATH,
     description:
-      'Builds a new JSON body by mapping each field name to a JSON path in the record, such as `{"id": "$.data.id"}`. Missing values are omitted. Default: the whole record value is sent.',
+      'Builds a new JSON body for the webhook request by mapping each field name to a JSON path in the record, such as `{"id": "$.data.id"}`. Missing values are omitted. Default: the whole record value is sent.',
   },
 }

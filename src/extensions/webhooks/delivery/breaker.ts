@@ -81,7 +81,7 @@ export class Breaker {
   began(): BegunRequest {
     assert(
       this.#state !== 'half_open',
-      'a half-open circuit breaker must have only one probe request in flight',
+      'a half-open webhook circuit breaker must have only one probe request in flight',
     )
     if (this.#state === 'closed') return { generation: this.#generation, transition: null }
     this.#change('half_open')

@@ -14,27 +14,27 @@ export const RETRY: JsonSchema = {
         maxItems: 100,
         items: { type: 'integer', minimum: 0, maximum: PAUSE_MS_MAX },
         description:
-          'The delay before each retry, in milliseconds. The number of entries is the number of retries. Overrides `profile`.',
+          'The delay before each retry of a webhook delivery, in milliseconds. The number of entries is the number of retries. Overrides the predefined schedule in `profile`.',
       },
       profile: {
         type: 'string',
         enum: RETRY_PROFILES,
         description:
-          'A predefined retry schedule. `short` waits 1, 2, 4, 8 and 16 seconds. `long` waits 5 seconds, 5 minutes, 30 minutes, then 2, 5, 10 and 10 hours. Default: `short`.',
+          'A predefined retry schedule for failed webhook deliveries. `short` waits 1, 2, 4, 8 and 16 seconds. `long` waits 5 seconds, 5 minutes, 30 minutes, then 2, 5, 10 and 10 hours. Default: `short`.',
       },
       jitter: {
         type: 'number',
         minimum: 0,
         maximum: 1,
         description:
-          'The largest fraction by which each retry delay is randomly shortened or lengthened. Use 0 for exact delays. Default: 0.2.',
+          'The largest fraction by which each webhook retry delay is randomly shortened or lengthened. Use 0 for exact delays. Default: 0.2.',
       },
     },
     [],
   ),
   title: 'WebhookRetry',
   description:
-    'The retry schedule for failed deliveries. A `Retry-After` response header can lengthen a delay.',
+    'The retry schedule for failed webhook deliveries. A `Retry-After` response header can lengthen a delay.',
 }
 
 /** When requests to the receiver of a webhook are held back. */
@@ -46,32 +46,33 @@ export const BREAKER: JsonSchema = {
         minimum: 0.01,
         maximum: 1,
         description:
-          'The fraction of recent requests that must fail to open the circuit breaker. Default: 0.5.',
+          'The fraction of recent webhook requests that must fail to open the circuit breaker. Default: 0.5.',
       },
       window: {
         type: 'integer',
         minimum: 1,
         maximum: 1_000,
-        description: 'The number of recent requests used to calculate the failure ratio. Default: 20.',
+        description:
+          'The number of recent webhook requests from which the circuit breaker calculates the failure ratio. Default: 20.',
       },
       min_requests: {
         type: 'integer',
         minimum: 1,
         maximum: 1_000,
         description:
-          'The minimum number of requests before the circuit breaker can open. This many consecutive failures always open it. Capped at `window`. Default: 10.',
+          'The minimum number of webhook requests before the circuit breaker can open. This many consecutive failures always open it. Capped at `window`, the number of recent requests it tracks. Default: 10.',
       },
       open_ms: {
         type: 'integer',
         minimum: 100,
         maximum: HOUR_MS,
         description:
-          'How long the circuit breaker stays open before a probe request, in milliseconds. The time doubles after each failed probe, up to ten times this value. Default: 30 seconds.',
+          "How long the webhook's circuit breaker stays open before a probe request, in milliseconds. The time doubles after each failed probe, up to ten times this value. Default: 30 seconds.",
       },
     },
     [],
   ),
   title: 'WebhookBreaker',
   description:
-    'The circuit breaker stops requests to a failing receiver. While it is open, records wait and use no attempts.',
+    'The circuit breaker stops requests to a failing webhook receiver. While it is open, records wait without using up their retries.',
 }

@@ -41,7 +41,8 @@ export function keyOf(secret: string): SecretKey | null {
  * do whose receivers know them. The secret is not in the words.
  */
 export function secretProblem(secret: string, mode: Mode): string | null {
-  if (mode === 'raw') return 'mode raw does not sign requests: remove the secret or choose another mode'
+  if (mode === 'raw')
+    return 'webhook mode raw does not sign requests: remove the secret or choose another mode'
   if (mode === 'github' || mode === 'stripe')
     return secret !== '' && secret.length <= FREE_SECRET_MAX
       ? null

@@ -36,7 +36,7 @@ const TAKEN =
 export function settingsProblem({ mode, body, headers = {} }: MessageSettings): string | null {
   const isCloudEvent = mode === 'cloudevents_binary' || mode === 'cloudevents_structured'
   if (isCloudEvent && body === 'envelope')
-    return `the envelope body cannot be used with mode ${mode}, because a CloudEvent has its own envelope`
+    return `in a webhook, the envelope body cannot be used with mode ${mode}, because a CloudEvent has its own envelope`
   const names = Object.keys(headers)
   if (names.length > CUSTOM_HEADERS_MAX)
     return `a webhook can have at most ${CUSTOM_HEADERS_MAX} custom headers`
@@ -48,10 +48,11 @@ export function settingsProblem({ mode, body, headers = {} }: MessageSettings): 
     if (!NAME.test(name)) return `invalid HTTP header name '${name}'`
     if (TAKEN.test(name)) return `header ${name} is reserved and cannot be a custom webhook header`
     if (isCloudEvent && lower === 'content-type')
-      return `header ${name} cannot be overridden in mode ${mode}, because it identifies the CloudEvents format`
-    if (seen.has(lower)) return `header ${name} is set more than once (header names are case-insensitive)`
+      return `webhook header ${name} cannot be overridden in mode ${mode}, because it identifies the CloudEvents format`
+    if (seen.has(lower))
+      return `webhook header ${name} is set more than once (header names are case-insensitive)`
     if (!VALUE.test(value))
-      return `the value of header ${name} must be printable ASCII with no leading or trailing whitespace`
+      return `the value of webhook header ${name} must be printable ASCII with no leading or trailing whitespace`
     seen.add(lower)
     byteCount += name.length + value.length
   }

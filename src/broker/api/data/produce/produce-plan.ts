@@ -124,7 +124,7 @@ export function batchRefusal(
   if (batchProducerId(batch, 0) >= MACHINE_PRODUCER_ID_MIN)
     return {
       errorCode: ERROR_CODES.INVALID_PRODUCER_ID_MAPPING,
-      message: "the producer id is reserved for the broker's built-in services",
+      message: "the producer id is reserved for the broker's built-in services, such as schedules",
     }
   if (transactionalId === null && batchIsTransactional(batch, 0))
     return { errorCode: ERROR_CODES.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message: null }
