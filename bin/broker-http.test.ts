@@ -42,7 +42,12 @@ it('of several brokers the first that is there is asked', async () => {
   await new Promise((resolve) => servers.pop()!.close(resolve))
   const there = await serve((_request, response) => response.end('{}'))
   const http = new BrokerHttp(new FakeIo(), { http: parseHttpBrokers(`${gone},http://${there}`) })
-  expect(await http.askJson('GET', '/')).toEqual({ status: 200, isOk: true, body: {} })
+  expect(await http.askJson('GET', '/')).toEqual({
+    status: 200,
+    isOk: true,
+    body: {},
+    sentCredentials: false,
+  })
   const nobody = new BrokerHttp(new FakeIo(), { http: parseHttpBrokers(`${gone},${gone}`) })
   await expect(nobody.ask('/')).rejects.toThrow(`cannot reach the broker's HTTP API at ${gone} or ${gone} (`)
 })

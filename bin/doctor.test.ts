@@ -86,7 +86,7 @@ describe('doctor', () => {
   it('shows a line for each thing', async () => {
     const io = new FakeIo(systemEnvironment)
     await run(['doctor', '--data', join(folder, 'c'), '--listen', '127.0.0.1:0'], io)
-    expect(io.outText).toMatch(/^ok {4}node {18}Node \d+/)
+    expect(io.outText).toMatch(/^(?:ok {4}|warn {2})node {18}Node \d+.*\nok {4}addons {16}all/)
   })
 })
 

@@ -1,3 +1,4 @@
+import { misparsesEscapedKeys } from '../../src/base/json-text.ts'
 import type { Chance } from './chance.ts'
 
 /** Names of members: usual ones, and those that parsers and objects stumble over. */
@@ -24,8 +25,8 @@ export const MEMBER_NAMES = [
     '\u{1f600}',
     "it's",
     '"',
-    '\\',
-    '\\"',
+    // JSON.parse is the oracle, so leave out the keys that corrupt it on some Node.js releases.
+    ...(misparsesEscapedKeys() ? [] : ['\\', '\\"']),
     'a\nb',
     '\u0000',
     '\u2028',
