@@ -250,17 +250,33 @@ export async function readCommitted(
   }
 }
 
+const END_OFFSETS_ATTEMPTS = 100
+const END_OFFSETS_BACKOFF_MS = 200
+
+/** The end offset of each partition. kafkajs does not retry this call when a leader changes, so this function does. */
+async function endOffsets(bootstrap: string, topic: string): Promise<Map<number, number>> {
+  for (let attempt = 1; ; attempt++) {
+    const admin = kafkajsClient(bootstrap).admin()
+    try {
+      await admin.connect()
+      const offsets = await admin.fetchTopicOffsets(topic)
+      return new Map(offsets.map(({ partition, high }) => [partition, Number(high)]))
+    } catch (error) {
+      if (attempt === END_OFFSETS_ATTEMPTS || !(error as { retriable?: boolean }).retriable) throw error
+    } finally {
+      await admin.disconnect()
+    }
+    await sleep(END_OFFSETS_BACKOFF_MS)
+  }
+}
+
 /** Every record of the topic, by partition, from the first to the end as it is now. */
 export async function readWhole(
   bootstrap: string,
   topic: string,
 ): Promise<Map<number, { offset: number; value: string }[]>> {
   const kafka = kafkajsClient(bootstrap)
-  const admin = kafka.admin()
-  await admin.connect()
-  const ends = new Map<number, number>()
-  for (const { partition, high } of await admin.fetchTopicOffsets(topic)) ends.set(partition, Number(high))
-  await admin.disconnect()
+  const ends = await endOffsets(bootstrap, topic)
   const records = new Map(
     [...ends.keys()].map((partition) => [partition, [] as { offset: number; value: string }[]]),
   )
