@@ -5,7 +5,8 @@ import type { Mutant } from './mutants.ts'
 
 /** The built files of which a mutant is a changed copy, and where the copies are: below node_modules' parent, as they are. */
 export const BUILT = fileURLToPath(new URL('../..', import.meta.url))
-const COPY = `${BUILT}mutant/`
+/** One directory per process, because CI runs two harnesses at once. */
+const COPY = `${BUILT}mutant-${process.pid}/`
 
 /** A program that says what it finds in a line that begins with 'FOUND', and ends with another code than 0 then. */
 interface Finder {
