@@ -30,7 +30,7 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
   Produce:
     'Versions 0 to 2 are advertised only so that old clients enable compression; version 3 is the lowest accepted. An out-of-order batch gets a retriable error for 10 s after a leader election, and for 1 s after another batch got one, because the missing batch may be in flight. Kafka returns OUT_OF_ORDER_SEQUENCE_NUMBER immediately.',
   Fetch:
-    'The response that exceeds a quota contains records, and the next one is empty; Kafka empties the first. Only leaders serve consumers that have no rack. A follower returns OFFSET_NOT_AVAILABLE for offsets that it has not replicated yet; Kafka returns OFFSET_OUT_OF_RANGE.',
+    'The response that exceeds a quota contains records, and the next one is empty; Kafka empties the first. Only leaders serve consumers that have no rack, unless the replica ID is -2. A follower returns OFFSET_NOT_AVAILABLE for offsets that it has not replicated yet; Kafka returns OFFSET_OUT_OF_RANGE.',
   ListOffsets: 'Waits until earlier appends are durable. Kafka does not wait.',
   DeleteRecords: 'Waits until earlier appends are durable. Kafka does not wait.',
   CreateTopics: "A majority of each partition's replicas must be on live brokers. Kafka requires only one.",
@@ -44,7 +44,8 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
   ElectLeaders:
     'An unclean election never elects a replica that is missing committed records. It returns ELIGIBLE_LEADERS_NOT_AVAILABLE.',
   DescribeQuorum: "Describes Millrace's metadata log. Voters are listed with their client addresses.",
-  UpdateFeatures: 'Upgrades features to levels that all brokers support. Downgrades are not supported.',
+  UpdateFeatures:
+    'Upgrades features to levels that all brokers support. Downgrades are not supported. `metadata.version` is fixed at level 25 (4.0-IV3).',
   SaslHandshake: LOGIN,
   SaslAuthenticate: `${LOGIN} Any other request during authentication gets the same error, if its response has an error field, and the connection is closed.`,
   DescribeAcls: RULES,

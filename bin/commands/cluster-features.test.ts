@@ -13,11 +13,14 @@ const say = (words: string) => sayTo(broker.port, words)
 it('the levels that are in force are shown, and those of a new cluster are finalised', async () => {
   expect((await say('cluster features')).lines).toEqual([
     'FEATURE              LEVEL  STATE',
+    'metadata.version        25  finalized',
     'millrace.version         1  finalized',
     'transaction.version      2  finalized',
   ])
   expect((await say('cluster features --upgrade')).exitCode).toBe(0)
-  expect((await say('cluster describe')).lines).toContain('millrace.version 1, transaction.version 2')
+  expect((await say('cluster describe')).lines).toContain(
+    'metadata.version 25, millrace.version 1, transaction.version 2',
+  )
   expect(jsonOf(await say('cluster health --json'))).toMatchObject([{ healthy: true, pendingFeatures: [] }])
 })
 

@@ -141,6 +141,28 @@ export function parseOption<Definition extends OptionDefinition>(
   return wrong === null ? { value: parsed.value as OptionValue<Definition> } : fault(wrong)
 }
 
+/**
+ * Formats a value as Kafka's DescribeConfigs returns it: `TRUE` as `true`, `+010` as `10`, `0.50` as `0.5` and
+ * `a, b` as `a,b`. Text that does not parse is returned unchanged.
+ */
+export function canonicalText(definition: OptionDefinition, text: string): string {
+  const parsed = parseText(definition, text)
+  if ('fault' in parsed) return text
+  const { value } = parsed
+  if (typeof value !== 'number') return String(value)
+  // The parsed value of a long is clipped to 2^53, so the digits come from the text.
+  return definition.type === 'double' ? javaDoubleText(value) : String(BigInt(text))
+}
+
+/** Formats a number like Java's `Double.toString`: `1.0`, `0.5`, `1.0E-4`. */
+function javaDoubleText(value: number): string {
+  if (!Number.isFinite(value)) return String(value)
+  const size = Math.abs(value)
+  const isPlain = size === 0 || (size >= 1e-3 && size < 1e7)
+  const [digits = '', exponent] = (isPlain ? String(value) : value.toExponential()).split('e')
+  return `${digits.includes('.') ? digits : `${digits}.0`}${isPlain ? '' : `E${Number(exponent)}`}`
+}
+
 function parseText(definition: OptionDefinition, text: string): Parsed<ParsedTypes[OptionType]> {
   const trimmed = text.trim()
   switch (definition.type) {

@@ -197,6 +197,24 @@ describe('clients of three brokers', () => {
     expect([errorCode, highWatermark, (records?.byteLength ?? 0) > 0]).toEqual([0, 1, true])
   })
 
+  it('inspect a follower with replica ID -2 and with DescribeProducers', async () => {
+    const topic = await topicOn(2, 1)
+    const { name } = topic
+    expect((await produced(at(2), 12, topic, 3)).errorCode).toBe(0)
+    await expect
+      .poll(() => fetchOne(at(1), name, {}, { version: 4, replicaId: -2 }))
+      .toMatchObject({ errorCode: 0, highWatermark: 3 })
+    const listed = await at(1).call('ListOffsets', 7, {
+      replicaId: -2,
+      isolationLevel: 0,
+      timeoutMs: 0,
+      topics: [{ name, partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp: -1 }] }],
+    })
+    expect(listed.topics[0]!.partitions).toMatchObject([{ errorCode: 0, offset: 3 }])
+    const producers = await at(1).call('DescribeProducers', 0, { topics: [{ name, partitionIndexes: [0] }] })
+    expect(producers.topics[0]!.partitions).toMatchObject([{ errorCode: 0 }])
+  })
+
   it('ask the leader for offsets: an epoch that is over counts before that', async () => {
     const { name, epoch } = await topicOn(2, 1)
     for (const timestamp of [-1, -2, 0])

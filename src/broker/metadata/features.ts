@@ -20,10 +20,23 @@ export const RELEASE_FEATURE = 'millrace.version'
 const RELEASE_LEVEL_MAX = 1
 
 /**
+ * The fixed level of Kafka's `metadata.version`, 4.0-IV3. It selects nothing in Millrace, but consoles derive the
+ * Kafka version from it. A later level would be unknown to older consoles.
+ */
+const KAFKA_METADATA_LEVEL = 25
+
+/**
  * All that this release supports. A change of a format, or of what brokers say to each other, that the release before can't read is one
  * more level of `millrace.version`: see "Change a format" in CONTRIBUTING.md.
  */
 export const FEATURES: readonly Feature[] = [
+  {
+    name: 'metadata.version',
+    min: KAFKA_METADATA_LEVEL,
+    max: KAFKA_METADATA_LEVEL,
+    before: KAFKA_METADATA_LEVEL,
+    brings: { [KAFKA_METADATA_LEVEL]: 'Kafka tools treat the cluster as Kafka 4.0' },
+  },
   {
     name: RELEASE_FEATURE,
     min: 0,

@@ -30,7 +30,8 @@ function isSame(one: ReadonlyMap<string, number>, other: ReadonlyMap<string, num
 function levelFault(name: string, level: number, { levels, brokers }: MetadataState): string | null {
   const feature = FEATURES.find((known) => known.name === name)
   if (feature === undefined) return 'unknown feature'
-  if (level < 0 || level > feature.max) return `the supported levels are 0 to ${feature.max}`
+  if (level < feature.min || level > feature.max)
+    return `the supported levels are ${feature.min} to ${feature.max}`
   const present = levelOf(levels, name)
   if (level < present)
     return `the feature is finalized at level ${present} and cannot be downgraded, because brokers may have written data that needs that level`

@@ -17,7 +17,7 @@ import {
   type TopicReference,
 } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
-import type { MetadataState, TopicImage } from './metadata-image.ts'
+import type { MetadataImage, MetadataState, TopicImage } from './metadata-image.ts'
 import { firstReplicaIds } from './replica-plans.ts'
 import { topicNameFault } from './topic-name.ts'
 
@@ -118,8 +118,11 @@ function plannedAssignment(
   return isFault(spread) ? spread : { value: spread }
 }
 
-/** The default: as many replicas as there are brokers for, which become more with them. */
-function defaultReplicationFactor(state: MetadataState, options: BrokerOptions): number {
+/** The replication factor of a topic that is created without one: `default.replication.factor`, capped at the number of brokers. */
+export function defaultReplicationFactor(
+  state: Pick<MetadataImage, 'brokerConfigs' | 'brokers'>,
+  options: BrokerOptions,
+): number {
   const duties = dutiesOf(state)
   const stay = heardBrokers(state.brokers).filter(({ id }) => !isToBeEmpty(duties, id))
   const brokerCount = Math.max(1, stay.length)

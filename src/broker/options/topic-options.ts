@@ -119,7 +119,7 @@ export const topicOptions = {
   }),
   'min.insync.replicas': int(
     '1',
-    'Minimum number of in-sync replicas required to accept a write with acks=all.',
+    'Minimum number of in-sync replicas required to accept a write with acks=all. Capped at the number of replicas of the partition.',
     {
       min: 1,
       dynamic: true,

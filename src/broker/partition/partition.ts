@@ -245,15 +245,20 @@ export class Partition {
     return this.#draining
   }
 
+  /** The effective `min.insync.replicas`. As in Kafka, it is capped at the number of replicas. */
+  get minInsyncReplicas(): number {
+    return Math.min(this.config.minInsyncReplicas, this.replica.consensus.voters.current.length)
+  }
+
   /** Why no batch at all is appended now; null: it depends on the batch. */
   refusal(acknowledgement: Acknowledgement): BatchRefusal | null {
     const isEnding = this.#draining || this.replica.isResigning
     const notLeader = isEnding ? ERROR_CODES.NOT_LEADER_OR_FOLLOWER : this.replica.checkLeader(NO_EPOCH)
     if (notLeader !== 0) return refused(notLeader, 'this broker is not the leader of the partition')
-    if (acknowledgement === 'committed' && this.config.minInsyncReplicas > this.replica.inSync.length)
+    if (acknowledgement === 'committed' && this.minInsyncReplicas > this.replica.inSync.length)
       return refused(
         ERROR_CODES.NOT_ENOUGH_REPLICAS,
-        `the partition has ${this.replica.inSync.length} in-sync replica(s), but min.insync.replicas is ${this.config.minInsyncReplicas}`,
+        `the partition has ${this.replica.inSync.length} in-sync replica(s), but min.insync.replicas is ${this.minInsyncReplicas}`,
       )
     const refusal = this.log.refusal()
     if (refusal === null) return null

@@ -25,27 +25,40 @@ describe('ApiVersions', () => {
     expect(apiKeys.find(({ apiKey }) => apiKey === 0)).toEqual({ apiKey: 0, minVersion: 0, maxVersion: 13 })
   })
 
+  const supportedMetadata = { name: 'metadata.version', minVersion: 25, maxVersion: 25 }
+  const finalizedMetadata = { name: 'metadata.version', minVersionLevel: 25, maxVersionLevel: 25 }
+
   it('A3: advertises no feature whose APIs are not served', async () => {
     const rig = await AdminRig.start()
     expect(await rig.ask('ApiVersions', 3, software)).toMatchObject({
-      supportedFeatures: [],
-      finalizedFeatures: [{ name: 'millrace.version', maxVersionLevel: 1, minVersionLevel: 1 }],
+      supportedFeatures: [supportedMetadata],
+      finalizedFeatures: [
+        finalizedMetadata,
+        { name: 'millrace.version', maxVersionLevel: 1, minVersionLevel: 1 },
+      ],
       finalizedFeaturesEpoch: 1,
       zkMigrationReady: false,
     })
-    expect(featuresOf([], 3, NO_LEVELS)).toMatchObject({ finalizedFeatures: [], finalizedFeaturesEpoch: -1 })
+    expect(featuresOf([], 3, NO_LEVELS)).toMatchObject({
+      finalizedFeatures: [finalizedMetadata],
+      finalizedFeaturesEpoch: 0,
+    })
   })
 
   it('A3: G8: says transaction.version 2 where transactions are served, to old clients only as finalized', () => {
     const { advertised } = servedApis(['Produce', 'AddPartitionsToTxn', 'EndTxn', 'TxnOffsetCommit'])
-    const finalizedFeatures = [{ name: 'transaction.version', maxVersionLevel: 2, minVersionLevel: 2 }]
+    const finalizedFeatures = [
+      finalizedMetadata,
+      { name: 'transaction.version', maxVersionLevel: 2, minVersionLevel: 2 },
+    ]
     expect(featuresOf(advertised, 3, NO_LEVELS)).toEqual({
-      supportedFeatures: [],
+      supportedFeatures: [supportedMetadata],
       finalizedFeatures,
       finalizedFeaturesEpoch: 0,
     })
     expect(featuresOf(advertised, 4, NO_LEVELS)).toMatchObject({
       supportedFeatures: [
+        supportedMetadata,
         { name: 'millrace.version', minVersion: 0, maxVersion: 1 },
         { name: 'transaction.version', minVersion: 0, maxVersion: 2 },
       ],

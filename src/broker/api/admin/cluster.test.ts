@@ -305,6 +305,7 @@ describe('UpdateFeatures', () => {
         version < 2 ? [['transaction.version', 0]] : [],
       )
       expect((await update(rig, version)).errorCode).toBe(0)
+      expect((await update(rig, version, ['metadata.version', 25, 1])).errorCode).toBe(0)
     }
   })
 
@@ -316,6 +317,8 @@ describe('UpdateFeatures', () => {
       ['transaction.version', 1, 2],
       ['transaction.version', 0, 3],
       ['transaction.version', -1, 1],
+      ['metadata.version', 30, 1],
+      ['metadata.version', 21, 2],
       ['bogus', 1, 1],
       ['', 1, 1],
     ]

@@ -1,4 +1,4 @@
-import type { OptionDefinition, OptionType } from '../../../base/options.ts'
+import { canonicalText, type OptionDefinition, type OptionType } from '../../../base/options.ts'
 import { brokerOptions, isBrokerOption } from '../../options/broker-option-table.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
 import { clientMetricsOptions } from '../../options/client-metrics-options.ts'
@@ -90,11 +90,31 @@ export class TopicConfigEntries {
   }
 }
 
-/** Every config of this broker. */
-export function brokerConfigEntries(options: BrokerOptions, dynamic: DynamicBrokerConfigs): ConfigEntry[] {
-  const entries = Object.entries<OptionDefinition>(brokerOptions).map(([name, definition]) =>
-    entry(name, definition, explainBrokerOption(name, options, dynamic), definition.dynamic !== true),
-  )
+/** Kafka describes these throttles only while they are set. Cruise Control waits for a removed one to disappear. */
+const DESCRIBED_ONLY_IF_SET: ReadonlySet<string> = new Set([
+  'leader.replication.throttled.rate',
+  'follower.replication.throttled.rate',
+  'replica.alter.log.dirs.io.max.bytes.per.second',
+])
+
+/**
+ * Every config of this broker. Unless `default.replication.factor` is set, it is described as `replicationFactor`,
+ * the factor that a new topic gets now, because some tools pass the described value to CreateTopics.
+ */
+export function brokerConfigEntries(
+  options: BrokerOptions,
+  dynamic: DynamicBrokerConfigs,
+  replicationFactor: number,
+): ConfigEntry[] {
+  const entries = Object.entries<OptionDefinition>(brokerOptions).flatMap(([name, definition]) => {
+    let explained = explainBrokerOption(name, options, dynamic)
+    if (explained.source === 'default') {
+      if (DESCRIBED_ONLY_IF_SET.has(name)) return []
+      if (name === 'default.replication.factor')
+        explained = fallback(name, { ...definition, default: String(replicationFactor) })
+    }
+    return [entry(name, definition, explained, definition.dynamic !== true)]
+  })
   for (const [name, value] of dynamic.broker) {
     const definition = listenerOptionOf(name) && definitionOf(name)
     const source = 'dynamic-broker'
@@ -146,7 +166,7 @@ export function clientMetricsConfigEntries(configs: ReadonlyMap<string, string>)
     if (value === undefined)
       return { ...entry(name, definition, fallback(name, definition), false), synonyms: [] }
     const own = entry(name, definition, { value, source: 'override', synonyms: [] }, false)
-    return { ...own, source, synonyms: [{ name, value, source }] }
+    return { ...own, source, synonyms: [{ name, value: own.value, source }] }
   })
 }
 
@@ -181,9 +201,11 @@ function entry(
   readOnly: boolean,
 ): ConfigEntry {
   const sensitive = definition.type === 'password'
+  const described = (text: string | null) =>
+    sensitive || text === null ? null : canonicalText(definition, text)
   return {
     name,
-    value: sensitive ? null : explained.value,
+    value: described(explained.value),
     readOnly,
     source: SOURCE_OF[explained.source],
     sensitive,
@@ -191,7 +213,7 @@ function entry(
     doc: documentationOf(definition),
     synonyms: explained.synonyms.map((synonym) => ({
       name: synonym.name,
-      value: sensitive ? null : synonym.value,
+      value: described(synonym.value),
       source: SOURCE_OF[synonym.source],
     })),
   }

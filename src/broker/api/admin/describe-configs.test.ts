@@ -174,6 +174,41 @@ describe('DescribeConfigs of a broker', () => {
     })
   })
 
+  it('describes a default replication factor that CreateTopics accepts, unless one is set', async () => {
+    const name = 'default.replication.factor'
+    expect(await entryOf(await AdminRig.start(), broker, '1', name)).toMatchObject({
+      value: '1',
+      synonyms: [{ value: '1' }],
+    })
+    expect((await entryOf(await AdminRig.start({ [name]: '3' }), broker, '1', name)).value).toBe('3')
+  })
+
+  it('describes a replication throttle only while it is set', async () => {
+    const rig = await AdminRig.start()
+    const name = 'leader.replication.throttled.rate'
+    const describedAfter = async (operation: 'set' | 'delete', value: string | null) => {
+      const changes = [{ name, operation, value }]
+      const alterations = [{ resource: 'broker' as const, name: '1', replace: false, changes }]
+      await rig.metadata.submit({ kind: 'alter-configs', alterations, validateOnly: false })
+      return (await describeOne(rig, broker, '1', { keys: [name] })).configs.map((config) => config.value)
+    }
+    expect(await describedAfter('set', '1000')).toEqual(['1000'])
+    expect(await describedAfter('delete', null)).toEqual([])
+  })
+
+  it.each([
+    ['log.cleanup.policy', 'delete, compact', 'delete,compact'],
+    ['log.preallocate', ' TRUE', 'true'],
+    ['log.retention.ms', '+9223372036854775807', '9223372036854775807'],
+    ['num.partitions', '007', '7'],
+    ['log.cleaner.min.cleanable.ratio', '.50', '0.5'],
+    ['log.cleaner.min.cleanable.ratio', '1', '1.0'],
+    ['log.cleaner.min.cleanable.ratio', '0.0001', '1.0E-4'],
+  ])('describes %s=%s in canonical form', async (name, text, value) => {
+    const described = await entryOf(await AdminRig.start({ [name]: text }), broker, '1', name)
+    expect([described.value, described.synonyms[0]!.value]).toEqual([value, value])
+  })
+
   it('C11: never tells the value of a password', async () => {
     const rig = await AdminRig.start({ 'ssl.keystore.password': 'hunter2' })
     expect(await entryOf(rig, broker, '1', 'ssl.keystore.password')).toMatchObject({

@@ -6,6 +6,7 @@ import {
   defaultDescribeConfigsResponse,
 } from '../../../protocol/generated/index.ts'
 import { topicNameFault } from '../../metadata/topic-name.ts'
+import { defaultReplicationFactor } from '../../metadata/topic-plans.ts'
 import type { Handler } from '../../net/handler.ts'
 import {
   brokerConfigEntries,
@@ -113,7 +114,11 @@ function describe(
       if (resourceName === '') return { entries: clusterConfigEntries(image.brokerConfigs('')) }
       return (
         brokerFault(resourceName, image.nodeId) ?? {
-          entries: brokerConfigEntries(options, image.dynamicConfigs),
+          entries: brokerConfigEntries(
+            options,
+            image.dynamicConfigs,
+            defaultReplicationFactor(image, options),
+          ),
         }
       )
     case CONFIG_RESOURCE.logger:

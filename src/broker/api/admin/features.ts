@@ -10,7 +10,6 @@ const NEEDED_APIS: Readonly<Record<string, readonly ApiName[]>> = {
 
 /** Older clients of ApiVersions can't read a supported version of 0 (KAFKA-17011). */
 const ZERO_SINCE = 4
-const NO_FEATURES_EPOCH = -1
 
 type FeatureFields = Pick<
   ResponseOf<'ApiVersions'>,
@@ -38,6 +37,6 @@ export function featuresOf(
       maxVersionLevel: level,
       minVersionLevel: level,
     })),
-    finalizedFeaturesEpoch: finalised.length === 0 ? NO_FEATURES_EPOCH : levelsEpoch,
+    finalizedFeaturesEpoch: levelsEpoch,
   }
 }

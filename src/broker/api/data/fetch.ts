@@ -23,7 +23,7 @@ import {
   type FetchTarget,
 } from './fetch-sessions.ts'
 import { type BrokersFor, leaderEndpoints } from './leader-hints.ts'
-import type { ReadReplicas } from './read-replicas.ts'
+import { DEBUGGING_REPLICA_ID, type ReadReplicas } from './read-replicas.ts'
 
 type FetchRequest = RequestOf<'Fetch'>
 type FetchResponse = ResponseOf<'Fetch'>
@@ -156,6 +156,7 @@ class PendingFetch {
   readonly #isFollower: boolean
   /** The rack of a consumer that takes the nearest replica; else ''. */
   readonly #rack: string
+  readonly #mayReadFollower: boolean
   readonly #deadlineMs: number
   /** The topic that was looked at last, and whether the client may read it: partitions of one topic mostly stand together. */
   #judgedTopic: string | null = null
@@ -181,6 +182,10 @@ class PendingFetch {
     this.#isolation = request.isolationLevel === READ_COMMITTED ? 'committed' : 'uncommitted'
     this.#isFollower = request.replicaId >= 0 || request.replicaState.replicaId >= 0
     this.#rack = request.rackId
+    this.#mayReadFollower =
+      request.rackId !== '' ||
+      request.replicaId === DEBUGGING_REPLICA_ID ||
+      request.replicaState.replicaId === DEBUGGING_REPLICA_ID
     this.#deadlineMs = options.environment.monotonicMs() + request.maxWaitMs
   }
 
@@ -302,7 +307,7 @@ class PendingFetch {
 
   #refusalOf({ replica }: Partition, epoch: number): number {
     if (this.#isFollower) return ERROR_CODES.NOT_LEADER_OR_FOLLOWER
-    return this.#rack === '' ? replica.checkLeader(epoch) : replica.checkReader(epoch)
+    return this.#mayReadFollower ? replica.checkReader(epoch) : replica.checkLeader(epoch)
   }
 
   /** Whether a replica is nearer to the consumer: it is told which, and gets nothing from here. */

@@ -7,6 +7,7 @@ import type { Handler } from '../../net/handler.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { PartitionRegistry } from '../../partition/registry.ts'
 import { type UnknownEnds, waitMs, whenCommitted } from './committed-end.ts'
+import { DEBUGGING_REPLICA_ID } from './read-replicas.ts'
 
 type Request = RequestOf<'ListOffsets'>
 type Asked = Request['topics'][number]['partitions'][number]
@@ -41,6 +42,7 @@ const TIMEOUT_MS = 10_000
  * - What depends on the end waits for what was appended before the question (`whenCommitted`).
  * - A new leader does not tell the end before it has committed something itself (E14).
  * - It is asked whether this broker still leads, so that no end is told that is behind what others have told.
+ * - With replica ID -2, any replica responds at once from its own log, including records that are not committed.
  * - There is no remote storage: what asks for it finds nothing, as on a topic without it.
  *
  * Versions:
@@ -56,7 +58,8 @@ export function listOffsetsHandler(
   return async (request, context) => {
     const { apiVersion } = context
     const timeoutMs = apiVersion >= TIMEOUT_SINCE ? waitMs(request.timeoutMs) : TIMEOUT_MS
-    const readToEnd = [...partitionsReadToEnd(registry, request)]
+    const readToEnd =
+      request.replicaId === DEBUGGING_REPLICA_ID ? [] : [...partitionsReadToEnd(registry, request)]
     const unknown = await whenCommitted(readToEnd, timeoutMs)
     const deposed = await deposedOf(readToEnd)
     const turn = new Turn(environment)
@@ -80,7 +83,7 @@ export function listOffsetsHandler(
         else if (partition === undefined)
           answered.errorCode = registry.absence(topic.name, asked.partitionIndex)
         else if (deposed.has(partition)) answered.errorCode = ERROR_CODES.NOT_LEADER_OR_FOLLOWER
-        else await answer(partition, asked, request.isolationLevel === READ_COMMITTED, unknown, answered)
+        else await answer(partition, asked, request, unknown, answered)
         if (answered.errorCode === ERROR_CODES.OFFSET_NOT_AVAILABLE && apiVersion < NOT_AVAILABLE_SINCE)
           answered.errorCode = ERROR_CODES.LEADER_NOT_AVAILABLE
         if (apiVersion < LEADER_EPOCH_SINCE) answered.leaderEpoch = -1
@@ -131,24 +134,27 @@ function dependsOnEnd(timestamp: number): boolean {
 async function answer(
   partition: Partition,
   asked: Asked,
-  committed: boolean,
+  { replicaId, isolationLevel }: Request,
   unknown: UnknownEnds,
   answered: Answered,
 ): Promise<void> {
-  answered.errorCode = partition.replica.checkLeader(asked.currentLeaderEpoch)
+  const { log, replica } = partition
+  const isDebugging = replicaId === DEBUGGING_REPLICA_ID
+  const epoch = asked.currentLeaderEpoch
+  answered.errorCode = isDebugging ? replica.checkReader(epoch) : replica.checkLeader(epoch)
   if (answered.errorCode === 0 && dependsOnEnd(asked.timestamp))
     answered.errorCode = unknown.get(partition) ?? 0
   if (answered.errorCode !== 0) return
-  const { log } = partition
-  const end = partition.replica.readEnd(committed ? 'committed' : 'uncommitted')
+  const isolation = isolationLevel === READ_COMMITTED ? 'committed' : 'uncommitted'
+  const end = isDebugging ? log.writtenEndOffset : replica.readEnd(isolation)
   switch (asked.timestamp) {
     case LATEST:
-      if (!partition.replica.isSettled) {
+      if (!isDebugging && !replica.isSettled) {
         answered.errorCode = ERROR_CODES.OFFSET_NOT_AVAILABLE
         return
       }
       answered.offset = end
-      answered.leaderEpoch = partition.replica.leaderEpoch
+      answered.leaderEpoch = replica.leaderEpoch
       return
     case EARLIEST:
     case EARLIEST_LOCAL:

@@ -4,6 +4,9 @@ import type { BrokerOptions } from '../../options/broker-options.ts'
 import { RACK_AWARE_SELECTOR } from '../../options/cluster-options.ts'
 import type { Partition } from '../../partition/partition.ts'
 
+/** The replica ID with which tools such as Kafka's ReplicaVerificationTool read from any replica. */
+export const DEBUGGING_REPLICA_ID = -2
+
 /** Chooses the replica that a consumer reads a partition from (KIP-392). */
 export interface ReadReplicas {
   /** The broker with a replica for a consumer in `rack` that wants to read on at `offset`; null: the leader, which this broker is. */

@@ -16,7 +16,7 @@ import {
 /** The part of an answer that says how it went. */
 export interface AclOutcome {
   readonly errorCode: number
-  readonly errorMessage: string
+  readonly errorMessage: string | null
 }
 
 export function invalid(errorMessage: string): AclOutcome {

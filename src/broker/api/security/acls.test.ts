@@ -86,12 +86,13 @@ describe('rules of Kafka tools', () => {
         ...fine,
         resources: [{ resourceType, resourceName, patternType, acls: [acl] }],
       })
-      const matching = { ...fine, resourceType, resourceName, patternType, ...acl }
+      const deleted = { errorCode: NONE, errorMessage: null }
+      const matching = { ...deleted, resourceType, resourceName, patternType, ...acl }
       const filters = [everything, everything, { ...everything, resourceNameFilter: 'other' }]
       expect((await ask('DeleteAcls', { filters }, version)).filterResults).toEqual([
-        { ...fine, matchingAcls: [matching] },
-        { ...fine, matchingAcls: [matching] },
-        { ...fine, matchingAcls: [] },
+        { ...deleted, matchingAcls: [matching] },
+        { ...deleted, matchingAcls: [matching] },
+        { ...deleted, matchingAcls: [] },
       ])
       expect((await ask('DescribeAcls', everything, version)).resources).toEqual([])
     }

@@ -26,6 +26,8 @@ export interface AclPorts {
 const CHANGES_MAX = 10_000
 
 const FINE: AclOutcome = { errorCode: ERROR_CODES.NONE, errorMessage: '' }
+/** In DeleteAcls, unlike the other two APIs, Kafka reports success with a null message. */
+const DELETED: AclOutcome = { errorCode: ERROR_CODES.NONE, errorMessage: null }
 const DISABLED: AclOutcome = {
   errorCode: ERROR_CODES.SECURITY_DISABLED,
   errorMessage: 'No authorizer is configured on this broker',
@@ -72,7 +74,7 @@ async function create(rules: RuleBook, wanted: readonly (AccessRule | AclOutcome
     return wanted.map(() => ({ errorCode: ERROR_CODES.POLICY_VIOLATION, errorMessage }))
   }
   const refusals = await rules.change(missing, true)
-  const outcomes = new Map(missing.map((rule, index) => [rule, outcomeOf(refusals[index])]))
+  const outcomes = new Map(missing.map((rule, index) => [rule, failureOf(refusals[index]) ?? FINE]))
   return wanted.map((one) => ('errorCode' in one ? one : (outcomes.get(one) ?? FINE)))
 }
 
@@ -99,17 +101,17 @@ async function remove(
   return mapInTurns(turn, found, (one) => {
     if ('errorCode' in one) return { ...one, matchingAcls: [] }
     const matchingAcls = one.map((rule) => ({
-      ...outcomeOf(refusals[index++]),
+      ...(failureOf(refusals[index++]) ?? DELETED),
       ...patternOf(rule),
       ...entryOf(rule),
     }))
-    return { ...FINE, matchingAcls }
+    return { ...DELETED, matchingAcls }
   })
 }
 
-/** The outcome of a change that was refused with these words, or made. It may be tried again. */
-function outcomeOf(refusal: string | null | undefined): AclOutcome {
-  return refusal ? { errorCode: ERROR_CODES.REQUEST_TIMED_OUT, errorMessage: refusal } : FINE
+/** The retriable error for a change that was rejected with this message, or null if the change succeeded. */
+function failureOf(refusal: string | null | undefined): AclOutcome | null {
+  return refusal ? { errorCode: ERROR_CODES.REQUEST_TIMED_OUT, errorMessage: refusal } : null
 }
 
 /** The rules by their patterns. */

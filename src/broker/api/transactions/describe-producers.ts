@@ -22,6 +22,7 @@ type Described = DescribeProducersResponseTopicPartition
 /**
  * DescribeProducers: who has written to partitions, and which transactions are open there (KIP-664). Each partition once,
  * however often it is named: Kafka 4.3 repeats all its producers each time, and no client can tell what for.
+ * As in Kafka, a follower responds with the state of its own replica.
  */
 export function describeProducersHandler(ports: TransactionApiPorts): Handler<'DescribeProducers'> {
   return async (request) => {
@@ -58,7 +59,7 @@ async function describe(
 ): Promise<Described> {
   const described = { ...defaultDescribeProducersResponseTopicPartition(), partitionIndex }
   const partition = partitions.get(topic, partitionIndex)
-  const errorCode = partition?.replica.checkLeader(NO_EPOCH) ?? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
+  const errorCode = partition?.replica.checkReader(NO_EPOCH) ?? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
   if (partition === undefined || errorCode !== 0)
     return { ...described, errorCode, errorMessage: errorMessage(errorCode) }
   return { ...described, activeProducers: await producersOf(partition, turn) }

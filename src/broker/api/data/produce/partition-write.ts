@@ -89,7 +89,7 @@ export class PartitionWrite implements OffsetWaiter {
     response.logAppendTimeMs = appended.logAppendTimeMs
     this.#endOffset = appended.endOffset
     this.#answer.awaits()
-    const { minInsyncReplicas } = partition.config
+    const { minInsyncReplicas } = partition
     partition.replica.whenReached(acknowledgement, appended.endOffset, timeoutMs, this, minInsyncReplicas)
     return null
   }
