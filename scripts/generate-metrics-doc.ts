@@ -23,6 +23,7 @@ const SECTIONS: readonly Section[] = [
     names: /^quota/,
     intro: 'An empty `user` or `client` label means that the quota is shared by all users or all client IDs.',
   },
+  { title: 'Clock', names: /^clock/ },
   { title: 'Security', names: /^(logins|authorizations|audit)/ },
   { title: 'Rate limits', names: /^limit/, intro: 'The broker that leads a domain reports its limits.' },
   { title: 'Counters', names: /^counter/, intro: 'Each broker reports the counters that it leads.' },

@@ -180,6 +180,13 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} is returning KAFKA_STORAGE_ERROR to clients"
           description: "The broker cannot use its disk. Run millrace cluster health for details."
+      - alert: MillraceClockSkew
+        expr: millrace_clock_trusted == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of broker {{ $labels.instance }} does not agree with the other brokers"
+          description: "The broker deletes nothing by age. Run millrace cluster health for details, and check NTP."
       - alert: MillraceConsumerLagGrowing
         expr: |
           sum by (job, instance, group) (millrace_group_lag_records) > 10000

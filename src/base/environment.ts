@@ -7,8 +7,12 @@ export interface Timer {
 
 /** The source of time, timers and randomness. Tests replace it to run deterministically. */
 export interface Environment {
-  /** Wall clock, ms since 1970. May jump. For timestamps only. */
+  /** Wall clock, ms since 1970. May jump. For timestamps only. Inside a broker, it is the cluster time (ADR 38). */
   wallMs(): number
+  /** See the function `expiryMs`. Default: `wallMs`. */
+  expiryMs?(): number
+  /** See the function `latestWallMs`. Default: `wallMs`. */
+  latestWallMs?(): number
   /** Monotonic clock, ms (fractions allowed) from an arbitrary start. For every interval. */
   monotonicMs(): number
   /**
@@ -22,6 +26,22 @@ export interface Environment {
   randomBytes(count: number): Buffer
   /** Uniform in [0, 1): jitter and the like, not secrets. */
   random(): number
+}
+
+/**
+ * The time against which stored data is expired, in ms since 1970. Use it for every deletion by age. It is earlier
+ * than `wallMs` while any broker's clock is behind, and 0 while this broker's clock is wrong or unconfirmed.
+ */
+export function expiryMs(environment: Environment): number {
+  return environment.expiryMs?.() ?? environment.wallMs()
+}
+
+/**
+ * The time with which records are stamped and validated, in ms since 1970. It is later than `wallMs` only while the
+ * brokers have never agreed on the time, because a timestamp that is too early would let retention delete the record.
+ */
+export function latestWallMs(environment: Environment): number {
+  return environment.latestWallMs?.() ?? environment.wallMs()
 }
 
 /** Node takes no longer delay: what is above fires at once. */

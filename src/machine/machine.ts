@@ -10,6 +10,8 @@ import type { RecordHeader } from '../protocol/records.ts'
 export interface Now {
   /** Wall clock, ms since 1970: for timestamps that are kept. */
   readonly wallMs: number
+  /** The time against which stored state is expired: see `expiryMs` in environment.ts. Default: `wallMs`. */
+  expiryMs?(): number
   /** Monotonic clock, ms: for deadlines in soft state. */
   readonly monotonicMs: number
   /** A fresh unpredictable id, printed as 22 characters of base64url. */

@@ -1,7 +1,6 @@
 import { AssertionError } from '../base/assert.ts'
 import type { Environment } from '../base/environment.ts'
 import { faultFields, type Logger } from '../base/logger.ts'
-import { uuidFromRandom, uuidToString } from '../base/uuid.ts'
 import { batchBaseOffset, batchNextOffset } from '../protocol/record-batch.ts'
 import { Answers, type OverloadCounts, type Refused } from './answers.ts'
 import { CheckpointCycle, type CheckpointSizes } from './checkpoint-cycle.ts'
@@ -15,6 +14,7 @@ import {
 import type { Decision, EventCodec, Machine, Now, Refusal } from './machine.ts'
 import { LogLeftError, type MachineLog } from './machine-log.ts'
 import { MachineTimers } from './machine-timers.ts'
+import { nowOf } from './now.ts'
 import { UntilCommitted } from './until-committed.ts'
 
 /** The decision of a hosted machine: effects beside events, replies and timers. */
@@ -223,7 +223,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     // Nobody has been told what became of the leadership meanwhile.
     if (this.#refusalNow() === 'not-leader') return
     this.#followed?.committed(this.#log.highWatermark)
-    this.#contained(() => this.#carryOut(this.#machine.resume(this.#now())))
+    this.#contained(() => this.#carryOut(this.#machine.resume(nowOf(this.#environment))))
     this.#appendDecided()
   }
 
@@ -280,7 +280,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     return new Promise((resolve) => {
       const ticket = this.#answers.take(resolve, null)
       if (ticket === null) return resolve({ refused: 'overloaded' })
-      this.#contained(() => this.#reply(ticket, this.#machine.answer!(query, this.#now())))
+      this.#contained(() => this.#reply(ticket, this.#machine.answer!(query, nowOf(this.#environment))))
     })
   }
 
@@ -339,7 +339,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
   }
 
   #decide(command: Command, ticket: number): void {
-    this.#contained(() => this.#carryOut(this.#machine.decide(command, ticket, this.#now())))
+    this.#contained(() => this.#carryOut(this.#machine.decide(command, ticket, nowOf(this.#environment))))
   }
 
   /**
@@ -486,15 +486,5 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     const isTaken = this.#refusalNow() === null && this.#machine.refuses?.(command) !== true
     if (isTaken) this.#decide(command, TIMER_TICKET)
     else if (!this.#isClosed) this.#timers.set({ key, delayMs: RETRY_MS, command })
-  }
-
-  #now(): Now {
-    const environment = this.#environment
-    return {
-      wallMs: environment.wallMs(),
-      monotonicMs: environment.monotonicMs(),
-      uniqueId: () => uuidToString(uuidFromRandom(environment.randomBytes(16))),
-      random: () => environment.random(),
-    }
   }
 }

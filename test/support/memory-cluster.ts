@@ -5,6 +5,7 @@ import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import { batchOf, createTopics, produce } from './data-requests.ts'
 import { keptLog } from './kept-log.ts'
 import { MemoryBroker } from './memory-broker.ts'
+import { SkewedEnvironment } from './skewed-environment.ts'
 import { advanceUntilSettled, until } from './turns.ts'
 import type { WireClient } from './wire-client.ts'
 
@@ -13,6 +14,8 @@ export interface Member {
   readonly broker: MemoryBroker
   readonly client: WireClient
   readonly lines: readonly string[]
+  /** The broker's environment. Set its `skewMs` to make its system clock wrong. */
+  readonly system: SkewedEnvironment
 }
 
 /** Brokers in this process that are one cluster, each with a disk in memory, on one clock that goes on while somebody waits. */
@@ -43,7 +46,7 @@ export class MemoryCluster {
     more: Readonly<Record<string, string>> = {},
     fileSystem = new MemoryFileSystem(),
   ): Promise<Member> {
-    const { environment } = this
+    const environment = new SkewedEnvironment(this.environment)
     const { logger, lines } = keptLog('info')
     const [first] = this.members
     const joined = first === undefined ? {} : { 'peer.join': `127.0.0.1:${first.broker.peerPort}` }
@@ -51,7 +54,7 @@ export class MemoryCluster {
     const systems = this.#systems.map((system) => system.another())
     const around = { environment, logger, fileSystem, systems }
     const broker = await this.done(MemoryBroker.start(settings, around))
-    const member = { broker, client: await broker.connect(), lines }
+    const member = { broker, client: await broker.connect(), lines, system: environment }
     this.members.push(member)
     return member
   }

@@ -7,6 +7,7 @@ import type { Network } from '../../base/network.ts'
 import type { System } from '../../machine/system/system.ts'
 import type { saltPassword } from '../../protocol/scram/keys.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
+import type { ClusterClock } from '../cluster/cluster-clock.ts'
 import type { Dispatcher } from '../net/dispatcher.ts'
 import type { LoginSetting } from '../net/login.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
@@ -43,6 +44,11 @@ export interface BrokerSettings {
   readonly sender?: HttpSender
   /** Named to whoever finds the data directory locked. */
   readonly processId?: number
+}
+
+/** The settings inside a broker, whose `environment` is that of `clock`. */
+export interface ClockedSettings extends BrokerSettings {
+  readonly clock: ClusterClock
 }
 
 /** A port for clients, as their broker sees it. */

@@ -6,6 +6,7 @@ import { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { MOMENTS_NAME } from '../../storage/files/file-names.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
+import { ClusterClock } from '../cluster/cluster-clock.ts'
 import type { ClusterMember } from '../cluster/cluster-member.ts'
 import type { BrokerIdentity } from '../cluster/joining.ts'
 import { LeaderCalls } from '../cluster/leader-calls.ts'
@@ -26,7 +27,7 @@ import { LocalTopics } from '../partition/local-topics.ts'
 import { logConfigOf } from '../partition/log-config-of.ts'
 import { PartitionRegistry } from '../partition/registry.ts'
 import { AuditTopic } from './audit-topic.ts'
-import type { BoundAddress, BrokerSettings, ClientPort } from './broker-settings.ts'
+import type { BoundAddress, BrokerSettings, ClientPort, ClockedSettings } from './broker-settings.ts'
 import { endpointsOf, identityOf, openMember } from './cluster.ts'
 import { openCoordinators } from './coordinators.ts'
 import { copyRulesOf } from './copy-rules.ts'
@@ -102,7 +103,9 @@ export class Broker {
    * Opens the data directory, replays what was there, and serves. Rejects with an error of the storage (StorageError:
    * locked, damaged, no space) or of the system (a port that is taken), and leaves nothing open then.
    */
-  static async start(given: BrokerSettings): Promise<Broker> {
+  static async start(unchecked: BrokerSettings): Promise<Broker> {
+    const clock = new ClusterClock(unchecked.environment, unchecked.logger)
+    const given = { ...unchecked, clock, environment: clock.environment }
     let broker: Broker | null = null
     const descriptors = given.descriptors ?? processDescriptors()
     const counted = {
@@ -269,7 +272,7 @@ async function observe(settings: BrokerSettings): Promise<Observation | null> {
 }
 
 async function open(
-  settings: SendingSettings,
+  settings: SendingSettings & ClockedSettings,
   observation: Observation | null,
   identity: BrokerIdentity,
 ): Promise<Parts> {
@@ -311,7 +314,7 @@ async function open(
 }
 
 async function compose(
-  settings: SendingSettings,
+  settings: SendingSettings & ClockedSettings,
   directory: DataDirectory,
   registry: PartitionRegistry,
   defaults: TopicConfig,
@@ -353,6 +356,7 @@ async function compose(
     dispatcher,
     listeners: sockets,
     ...upkeep,
+    clock: settings.clock,
     quotas: quotas.clients,
     security,
     systems: systems?.hosts ?? new Map(),

@@ -17,7 +17,7 @@ import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { formatHostAndPort, hostAndPortOf } from '../options/host-and-port.ts'
 import { isLoopback, isWildcard } from '../options/listeners.ts'
-import type { BrokerSettings, ClientPort } from './broker-settings.ts'
+import type { BrokerSettings, ClientPort, ClockedSettings } from './broker-settings.ts'
 
 /** Finds out which broker of which cluster this is, by what its directory says or the cluster that it joins. */
 export async function identityOf(settings: BrokerSettings): Promise<BrokerIdentity> {
@@ -74,7 +74,7 @@ async function refuseWithoutJournal({
 
 /** Opens the listener for other brokers. Rejects where its address cannot be had; null where the broker may go on without it. */
 export async function openMember(
-  settings: BrokerSettings,
+  settings: ClockedSettings,
   directory: DataDirectory,
   replication: Replication,
   { members, hasJoined }: BrokerIdentity,
@@ -87,7 +87,7 @@ export async function openMember(
     const addresses = await AddressBook.open(fileSystem, directory.path, logger)
     for (const other of members) addresses.note(other)
     await addresses.saved()
-    const own = { clusterId, directoryId, host }
+    const own = { clusterId, directoryId, host, clock: settings.clock }
     const setting = { options, environment, logger, network, replication, addresses, ...own }
     const member = await ClusterMember.open(setting)
     const isClosed = options.get('peer.secret') !== null || options.protocolOf('PEER').endsWith('SSL')

@@ -10,7 +10,7 @@ import { MetadataNode } from '../metadata/metadata-node.ts'
 import { KEEPS_ALL, type TopicConfig } from '../options/topic-config.ts'
 import { MachinePartition } from '../partition/machine-partition.ts'
 import type { PartitionRegistry } from '../partition/registry.ts'
-import type { BrokerSettings } from './broker-settings.ts'
+import type { ClockedSettings } from './broker-settings.ts'
 import { dynamicOption } from './dynamic-number.ts'
 
 /** The segment size of the metadata log, which begins anew from time to time: at most so much is left of what it doesn't need. */
@@ -18,7 +18,7 @@ const SEGMENT_BYTES = 64 * 1024
 
 /** Opens the metadata log: a partition like any other, which no client sees. */
 export async function openMetadata(
-  { options, environment, logger }: BrokerSettings,
+  { options, environment, logger, clock }: ClockedSettings,
   directory: DataDirectory,
   registry: PartitionRegistry,
   defaults: TopicConfig,
@@ -62,6 +62,8 @@ export async function openMetadata(
   try {
     const registered = metadata.register({ endpoints: [], peerAddress: member?.address ?? null })
     await (member === null ? registered : Promise.race([registered, member.membershipEnded]))
+    const others = () => [...metadata.image.brokers.keys()].filter((id) => id !== options.nodeId)
+    await clock.follow(member === null ? () => [] : others)
     // The image may be any old one then, by which nothing may be opened or deleted.
     if (directory.health.failure !== null) throw directory.health.failure
   } catch (error) {

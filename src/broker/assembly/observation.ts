@@ -20,6 +20,7 @@ import { DiskMeter } from '../../storage/files/disk-meter.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { accessMetrics } from '../metrics/access-metrics.ts'
+import { type ClockState, clockMetrics } from '../metrics/clock-metrics.ts'
 import { type CountedHost, coordinatorMetrics } from '../metrics/coordinator-metrics.ts'
 import { LoopDelay } from '../metrics/loop-delay.ts'
 import { single } from '../metrics/metric-family.ts'
@@ -53,6 +54,7 @@ export interface ObservedParts extends Pick<Coordinators, 'coordinator' | 'trans
   readonly compactor: Compactor
   readonly housekeeping: Housekeeping
   readonly scrubber: Scrubber
+  readonly clock: ClockState
   readonly quotas: ClientQuotas
   readonly security: Security
   readonly cuts: CutTaker
@@ -165,6 +167,7 @@ export class Observation {
     this.metrics.add(topicMetrics(registry, limits))
     this.metrics.add(coordinatorMetrics(coordinator, transactions, registry, limits, parts.systems))
     this.metrics.add(cleaningMetrics(parts.compactor.counters, parts.housekeeping, parts.scrubber))
+    this.metrics.add(clockMetrics(parts.clock))
     this.metrics.add(systemMetrics(parts.systems.values()))
     const { rules, tables, audit } = parts.security
     this.#access = rules && { rules, roles: new RoleBook(tables, rules, this.#environment), audit }

@@ -20,6 +20,7 @@ import type { PartitionRegistry } from '../partition/registry.ts'
 import { PeerNetwork } from '../peers/peer-network.ts'
 import { objectOf } from '../peers/shapes.ts'
 import type { AddressBook } from './address-book.ts'
+import type { ClusterClock } from './cluster-clock.ts'
 import { tellCommits } from './commit-news.ts'
 import type { HeldCommits } from './cut-part.ts'
 import { DiskDuties } from './disk-duties.ts'
@@ -64,6 +65,7 @@ interface MemberSetting {
   /** The host by which other brokers find this one, where `peer.advertised.listener` does not say it. */
   readonly host: string
   readonly addresses: AddressBook
+  readonly clock: ClusterClock
 }
 
 /** This broker as a member of a cluster that may have others: what it says to them, and what it owes them. */
@@ -86,6 +88,8 @@ export class ClusterMember {
     this.peers = peers
     this.#leaving = leaving
     leaving.serve(peers)
+    setting.clock.serve(peers)
+    this.#closing.push(() => setting.clock.close())
   }
 
   /** Listens for other brokers. Rejects where the address of peer.listener cannot be had. */
@@ -105,6 +109,7 @@ export class ClusterMember {
         connected: (node) => {
           leaving.returned(node)
           replication.connected(node)
+          void setting.clock.sample(node)
         },
         lost: (node) => replication.lost(node),
         drained: (node) => replication.drained(node),

@@ -1,4 +1,4 @@
-import type { Environment, Timer } from '../../base/environment.ts'
+import { type Environment, expiryMs, latestWallMs, type Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { Turn } from '../../base/turn.ts'
 import {
@@ -126,7 +126,7 @@ export class Compactor {
       const neededFrom = (await this.#neededFrom(partition)) ?? Number.POSITIVE_INFINITY
       return await new LogCompaction(log).candidate({
         limitOffset: Math.min(replica.lastStableOffset, neededFrom),
-        nowMs: this.#environment.wallMs(),
+        nowMs: expiryMs(this.#environment),
         lagMsMin: config.minCompactionLagMs,
         lagMsMax: config.maxCompactionLagMs,
       })
@@ -141,11 +141,13 @@ export class Compactor {
     const { keyBytesMax, bytesPerSecondMax } = this.#settings()
     const bytesBefore = log.sizeBytes
     const startMs = this.#environment.monotonicMs()
+    const nowMs = expiryMs(this.#environment)
     try {
       const result = await new LogCompaction(log).run({
         endOffset: candidate.endOffset,
-        nowMs: this.#environment.wallMs(),
-        deleteRetentionMs: config.deleteRetentionMs,
+        nowMs,
+        // New delete horizons count from the present, even while the expiry time is held back.
+        deleteRetentionMs: config.deleteRetentionMs + latestWallMs(this.#environment) - nowMs,
         keyBytesMax,
         bytesPerSecondMax,
         isLastOfProducer: (buffer, position) => producers.isLastOfProducer(buffer, position),

@@ -1,5 +1,5 @@
 import { DoubtedClock } from '../../base/doubted-clock.ts'
-import type { Environment, Timer } from '../../base/environment.ts'
+import { type Environment, expiryMs, type Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { Turn } from '../../base/turn.ts'
 import type { Partition } from './partition.ts'
@@ -80,7 +80,7 @@ export class Housekeeping {
   }
 
   async #tend(partition: Partition, turn: Turn): Promise<void> {
-    const nowMs = this.#clock.read()
+    const nowMs = Math.min(this.#clock.read(), expiryMs(this.#environment))
     await partition.producers.expire(nowMs, this.#producerExpirationMs(), turn)
     try {
       const neededFrom = await this.#neededFrom(partition)

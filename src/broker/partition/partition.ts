@@ -1,5 +1,5 @@
 import { type ByteSource, EMPTY_SOURCE, releaseSource } from '../../base/byte-source.ts'
-import type { Environment } from '../../base/environment.ts'
+import { type Environment, latestWallMs } from '../../base/environment.ts'
 import type { TokensOf } from '../../base/fence.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { ReplicaId } from '../../base/replica-id.ts'
@@ -145,7 +145,7 @@ export class Partition {
       this.refusal(acknowledgement) ??
       (this.log.isShort ? NO_ROOM : isJudged ? null : sizeRefusal(batch, config))
     if (refusal !== null) return refusal
-    const nowMs = this.#environment.wallMs()
+    const nowMs = latestWallMs(this.#environment)
     const records = isJudged ? judged.verdict : judgeNow(batch, config, nowMs, unpackLimits(config))
     const unfit = recordsRefusal(records, config)
     if (unfit !== null) return unfit
@@ -187,7 +187,7 @@ export class Partition {
     const errorCode = this.checkMarker(marker)
     if (errorCode !== 0)
       return refused(errorCode, 'the transaction marker has a stale producer or coordinator epoch')
-    return this.appendOwn(markerBatch(marker, this.#environment.wallMs()))
+    return this.appendOwn(markerBatch(marker, latestWallMs(this.#environment)))
   }
 
   /** 0, or why the marker must not be written: a newer epoch of the producer or of its coordinator has been here. */

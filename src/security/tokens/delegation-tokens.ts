@@ -1,5 +1,5 @@
 import { createHash, createHmac } from 'node:crypto'
-import type { Environment, Timer } from '../../base/environment.ts'
+import { type Environment, expiryMs, type Timer } from '../../base/environment.ts'
 import { Lane } from '../../base/lane.ts'
 import { uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import {
@@ -194,7 +194,7 @@ export class DelegationTokens {
   #sweepLater(): Timer {
     return this.#environment.setTimer(this.#settings.sweepMs, () => {
       this.#sweep = this.#sweepLater()
-      const beforeMs = this.#environment.wallMs() - KEPT_MS
+      const beforeMs = expiryMs(this.#environment) - KEPT_MS
       this.#remove((entry) => expiresMsOf(entry) < beforeMs)
     })
   }

@@ -220,11 +220,12 @@ export function expireOffsets(
   const { offsets } = group
   let count = 0
   let isEmptied = !offsets.hasUndecided
+  const nowMs = now.expiryMs?.() ?? now.wallMs
   for (const [topic, partitions] of offsets.committed)
     for (const [partition, stored] of partitions) {
       if (out.events.length >= eventsMax) return count
       count++
-      if (isExpired(group, topic, stored, config, now) && !offsets.isUndecided(topic, partition))
+      if (isExpired(group, topic, stored, config, nowMs) && !offsets.isUndecided(topic, partition))
         out.write({ kind: 'offset', groupId: group.id, topic, partition, committed: null })
       else isEmptied = false
     }
@@ -238,7 +239,7 @@ function isExpired(
   topic: string,
   committed: CommittedOffset,
   config: GroupConfig,
-  now: Now,
+  nowMs: number,
 ): boolean {
   let sinceMs = committed.commitTimestampMs
   if (group.protocolType !== null) {
@@ -247,6 +248,6 @@ function isExpired(
     } else if (group.state !== 'Stable' || group.subscribedTopics === null || group.isSubscribedTo(topic))
       return false
   }
-  if (committed.expireTimestampMs !== -1) return now.wallMs >= committed.expireTimestampMs
-  return now.wallMs - sinceMs >= config.offsetsRetentionMs
+  if (committed.expireTimestampMs !== -1) return nowMs >= committed.expireTimestampMs
+  return nowMs - sinceMs >= config.offsetsRetentionMs
 }

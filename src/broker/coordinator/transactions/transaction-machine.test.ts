@@ -461,19 +461,39 @@ it('thousands of transactions whose time is up, or ids that are forgotten, are s
   }
 })
 
-it('a transaction that seems to begin far ahead is ended: the clock was set back since', async () => {
-  const rig = await TransactionRig.start()
-  await rig.init()
-  const [record] = rig.machine.records.values()
-  const machine = new TransactionMachine(TRANSACTION_CONFIG_DEFAULTS, new ByteAccount(2 ** 30))
-  const { timeoutMs } = record!
-  machine.apply({ transactionalId: 't', record: { ...record!, state: 'Ongoing', startedMs: 1_000_000 } })
-  const endedAt = (wallMs: number): number => {
-    const now = { wallMs, monotonicMs: 0, uniqueId: () => '', random: () => 0 }
-    return machine.decide({ kind: 'timeouts-due' }, -1, now).events.length
+describe('the timeout of a transaction', () => {
+  const STARTED_MS = 1_000_000_000
+  const DAY_MS = 86_400_000
+
+  async function opened(isLoaded: boolean) {
+    const rig = await TransactionRig.start()
+    await rig.init()
+    const [record] = rig.machine.records.values()
+    const machine = new TransactionMachine(TRANSACTION_CONFIG_DEFAULTS, new ByteAccount(2 ** 30))
+    const isAborted = (wallMs: number, monotonicMs: number): boolean => {
+      const now = { wallMs, monotonicMs, uniqueId: () => '', random: () => 0 }
+      return machine.decide({ kind: 'timeouts-due' }, -1, now).events.length > 0
+    }
+    if (!isLoaded) isAborted(STARTED_MS, 0)
+    machine.apply({ transactionalId: 't', record: { ...record!, state: 'Ongoing', startedMs: STARTED_MS } })
+    return { isAborted, timeoutMs: record!.timeoutMs }
   }
-  expect(endedAt(1_000_000 - timeoutMs)).toBe(0)
-  expect(endedAt(1_000_000 - timeoutMs - 1)).toBe(1)
-  expect(endedAt(1_000_000 + timeoutMs)).toBe(0)
-  expect(endedAt(1_000_000 + timeoutMs + 1)).toBe(1)
+
+  it.each([-DAY_MS, DAY_MS])('is not affected by a clock step of %d ms', async (stepMs) => {
+    const { isAborted, timeoutMs } = await opened(false)
+    expect(isAborted(STARTED_MS + stepMs, timeoutMs)).toBe(false)
+    expect(isAborted(STARTED_MS + stepMs, timeoutMs + 1)).toBe(true)
+  })
+
+  it('includes the time before a failover', async () => {
+    const { isAborted, timeoutMs } = await opened(true)
+    expect(isAborted(STARTED_MS + timeoutMs, 0)).toBe(false)
+    expect(isAborted(STARTED_MS + timeoutMs + 1, 1)).toBe(true)
+  })
+
+  it('starts again after a failover if the stored start is in the future', async () => {
+    const { isAborted, timeoutMs } = await opened(true)
+    expect(isAborted(STARTED_MS - DAY_MS, 0)).toBe(false)
+    expect(isAborted(STARTED_MS - DAY_MS, timeoutMs + 1)).toBe(true)
+  })
 })

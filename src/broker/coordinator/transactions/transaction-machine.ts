@@ -75,7 +75,13 @@ export class TransactionMachine
 {
   readonly #config: TransactionConfig
   readonly #records = new Map<string, TransactionRecord>()
-  readonly #ongoing = new Set<string>()
+  /**
+   * When each open transaction began, on the monotonic clock, so that a step of the wall clock does not abort it.
+   * null: it was loaded from the log, and the next check of timeouts derives the time from its timestamp.
+   */
+  readonly #ongoing = new Map<string, number | null>()
+  /** The time of the last decision. null while the log is replayed. */
+  #decidedAt: Now | null = null
   /** The last change of an id's epoch, while it is the epoch: soft but where the log tells it. */
   readonly #epochChanges = new Map<string, EpochChange>()
   readonly #waiters = new Map<string, Waiter[]>()
@@ -93,6 +99,7 @@ export class TransactionMachine
   }
 
   decide(command: TransactionCommand, ticket: number, now: Now): Decided {
+    this.#decidedAt = now
     const out = new Outcome()
     const reply = this.#decide(command, ticket, now, out)
     if (reply !== null) out.replies.push({ ticket, reply })
@@ -112,8 +119,9 @@ export class TransactionMachine
     }
     this.#noteEpochOf(transactionalId, this.#records.get(transactionalId), record)
     this.#records.set(transactionalId, record)
-    if (record.state === 'Ongoing') this.#ongoing.add(transactionalId)
-    else this.#ongoing.delete(transactionalId)
+    if (record.state !== 'Ongoing') this.#ongoing.delete(transactionalId)
+    else if (!this.#ongoing.has(transactionalId))
+      this.#ongoing.set(transactionalId, this.#decidedAt && monotonicStartMs(record, this.#decidedAt))
   }
 
   resume(): Decided {
@@ -283,10 +291,11 @@ export class TransactionMachine
 
   #abortTimedOut(now: Now, out: Outcome): void {
     let count = 0
-    for (const transactionalId of this.#ongoing) {
+    for (const [transactionalId, knownMs] of this.#ongoing) {
       const record = this.#records.get(transactionalId)!
-      // Where it seems to begin later than now the clock was set back, or another broker's was ahead: nobody waits until then.
-      if (Math.abs(now.wallMs - record.startedMs) <= record.timeoutMs) continue
+      const startMs = knownMs ?? monotonicStartMs(record, now)
+      if (knownMs === null) this.#ongoing.set(transactionalId, startMs)
+      if (now.monotonicMs - startMs <= record.timeoutMs) continue
       if (count++ === ENDED_AT_ONCE) break
       this.#write(transactionalId, fenced(record, now), out)
     }
@@ -294,10 +303,11 @@ export class TransactionMachine
   }
 
   #forgetExpired(now: Now, out: Outcome): void {
+    const nowMs = now.expiryMs?.() ?? now.wallMs
     let count = 0
     for (const [transactionalId, record] of this.#records) {
       if (record.state === 'Ongoing' || isDecided(record)) continue
-      if (record.updatedMs + this.#config.idExpirationMs > now.wallMs) continue
+      if (record.updatedMs + this.#config.idExpirationMs > nowMs) continue
       if (count++ === ENDED_AT_ONCE) break
       out.events.push({ transactionalId, record: null })
     }
@@ -368,4 +378,9 @@ function completionOf(transactionalId: string, record: TransactionRecord): Compl
   const { producerId, producerEpoch, state, partitions, clientVersion } = record
   const isCommit = state === 'PrepareCommit'
   return { transactionalId, producerId, producerEpoch, isCommit, partitions, clientVersion }
+}
+
+/** Converts the start of a transaction to the monotonic clock. A start in the future counts as now. */
+function monotonicStartMs({ startedMs }: TransactionRecord, now: Now): number {
+  return now.monotonicMs - Math.max(0, now.wallMs - startedMs)
 }

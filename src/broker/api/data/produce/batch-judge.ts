@@ -1,4 +1,4 @@
-import type { Environment } from '../../../../base/environment.ts'
+import { type Environment, latestWallMs } from '../../../../base/environment.ts'
 import { Turn } from '../../../../base/turn.ts'
 import {
   codecLoading,
@@ -107,7 +107,7 @@ export class BatchJudge {
     codec: Compression,
     bytesMax: number,
   ): number | null {
-    const verdict = judgeNow(write.batch, config, this.#environment.wallMs(), limitsOf(bytesMax))
+    const verdict = judgeNow(write.batch, config, latestWallMs(this.#environment), limitsOf(bytesMax))
     if (verdict.unpacking?.kind === 'too-large') return null
     write.judged = { config, verdict }
     const ns = verdict.bytes * BYTE_NS[codec]
@@ -150,7 +150,7 @@ export class BatchJudge {
     const work = {
       codec,
       level: codec === null ? undefined : config.compressionLevels[codec],
-      demands: recordDemands(config, this.#environment.wallMs()),
+      demands: recordDemands(config, latestWallMs(this.#environment)),
       limits,
     }
     const copy = batch.length > COPY_BYTES ? await this.#copied(batch) : null

@@ -1,0 +1,138 @@
+import { expect, it } from 'vitest'
+import { keptLog } from '../../../test/support/kept-log.ts'
+import { SkewedEnvironment } from '../../../test/support/skewed-environment.ts'
+import { promisesSettled } from '../../../test/support/turns.ts'
+import { expiryMs, latestWallMs, ManualEnvironment } from '../../base/environment.ts'
+import { unreachable } from '../peers/peer-requests.ts'
+import { ClusterClock } from './cluster-clock.ts'
+
+const DAY_MS = 86_400_000
+const PAUSED = 'paused'
+
+/** Brokers whose system clocks are wrong by the given number of days. null: registered, but not running. */
+async function cluster(...skewDays: readonly (number | null)[]) {
+  const time = new ManualEnvironment()
+  const handlers = new Map<number, () => Promise<unknown>>()
+  const brokers: { clock: ClusterClock; system: SkewedEnvironment; lines: readonly string[] }[] = []
+  const start = async (node: number, days: number) => {
+    const { logger, lines } = keptLog('info')
+    const system = new SkewedEnvironment(time, days * DAY_MS)
+    const clock = new ClusterClock(system, logger)
+    brokers[node]?.clock.close()
+    brokers[node] = { clock, system, lines }
+    clock.serve({
+      serve: (_name, _shape, handler) => void handlers.set(node, handler as () => Promise<unknown>),
+      request: (other, name) => handlers.get(other)?.() ?? Promise.reject(unreachable(name)),
+    })
+    const others = [...skewDays.keys()].filter((other) => other !== node)
+    for (const other of others) void clock.sample(other)
+    await clock.follow(() => others)
+  }
+  const poll = async (ms = 2000) => {
+    time.advance(ms)
+    await promisesSettled()
+  }
+  for (const [node, days] of skewDays.entries()) if (days !== null) await start(node, days)
+  await poll()
+  const inDays = (ms: number) => (ms - time.wallMs()) / DAY_MS
+  const each = <Value>(read: (clock: ClusterClock) => Value) => brokers.map(({ clock }) => read(clock))
+  return {
+    brokers,
+    start,
+    poll,
+    disconnect: (node: number) => handlers.delete(node),
+    set: (node: number, days: number) => {
+      brokers[node]!.system.skewMs = days * DAY_MS
+    },
+    times: () => each(({ environment }) => inDays(environment.wallMs())),
+    stamps: () => each(({ environment }) => inDays(latestWallMs(environment))),
+    expiries: () =>
+      each(({ environment }) => (expiryMs(environment) ? inDays(expiryMs(environment)) : PAUSED)),
+    problems: () => each(({ problem }) => problem),
+  }
+}
+
+it('uses the system clock of a single broker, also after a step', async () => {
+  const { set, times, expiries, problems } = await cluster(30)
+  expect([times(), expiries()]).toEqual([[30], [30]])
+  set(0, -2)
+  expect([times(), expiries(), problems()]).toEqual([[-2], [-2], [null]])
+})
+
+it('corrects and reports a clock that is ahead from the start, until it is fixed', async () => {
+  const { brokers, set, poll, times, expiries, problems } = await cluster(0, 0, 30)
+  expect(times()).toEqual([0, 0, 0])
+  expect(expiries()).toEqual([0, 0, PAUSED])
+  expect(problems()).toEqual([null, null, expect.stringContaining('2592000 s ahead of the cluster time')])
+  expect(brokers[2]!.clock.skewMs).toBe(30 * DAY_MS)
+  set(2, 0)
+  expect([times(), expiries()]).toEqual([
+    [0, 0, 0],
+    [0, 0, 0],
+  ])
+  await poll()
+  expect(brokers[2]!.lines).toEqual([
+    expect.stringContaining('detected a clock problem'),
+    expect.stringContaining('agrees with the other brokers again'),
+  ])
+})
+
+it('ignores a step at once, without waiting for a poll', async () => {
+  const { set, times, stamps, expiries } = await cluster(0, 0, 0)
+  set(0, 30)
+  set(1, -30)
+  expect([times(), stamps(), expiries()]).toEqual([
+    [0, 0, 0],
+    [0, 0, 0],
+    [PAUSED, PAUSED, 0],
+  ])
+})
+
+it('follows a step of all clocks without reporting it', async () => {
+  const { brokers, set, poll, times } = await cluster(0, 0, 0)
+  for (const node of [0, 1, 2]) set(node, 1)
+  await poll()
+  expect(times()).toEqual([1, 1, 1])
+  expect(brokers.flatMap(({ lines }) => lines)).toEqual([])
+})
+
+it('expires nothing early if the majority is ahead, until the correct clock has been gone for an hour', async () => {
+  const { poll, disconnect, expiries } = await cluster(30, 30, 0)
+  expect(expiries()).toEqual([0, 0, PAUSED])
+  disconnect(2)
+  await poll(3_500_000)
+  expect(expiries()[0]).toBe(0)
+  await poll(200_000)
+  expect(expiries()[0]).toBe(30)
+})
+
+it('takes the cluster time from the other of two brokers after a restart with a wrong clock', async () => {
+  const { start, poll, times, expiries } = await cluster(0, 0)
+  await start(1, 30)
+  expect(times()).toEqual([0, 0])
+  await poll()
+  expect(expiries()).toEqual([0, PAUSED])
+})
+
+it('expires by the earlier and stamps by the later clock if two brokers never agreed', async () => {
+  const { times, stamps, expiries, problems } = await cluster(0, 30)
+  expect([times(), stamps(), expiries()]).toEqual([
+    [0, 0],
+    [30, 30],
+    [PAUSED, PAUSED],
+  ])
+  expect(problems()).toEqual([expect.stringContaining('s behind'), expect.stringContaining('s ahead of')])
+})
+
+it('expires nothing before a majority has confirmed the clock', async () => {
+  const { start, poll, expiries, problems } = await cluster(30, 30, null, null, null)
+  expect([expiries(), problems()]).toEqual([
+    [PAUSED, PAUSED],
+    [null, null],
+  ])
+  await poll(60_000)
+  expect(problems()[0]).toContain('cannot be compared')
+  await start(2, 30)
+  await poll()
+  expect(expiries()).toEqual([30, 30, 30])
+})
