@@ -10,7 +10,10 @@ let second: Member
 let third: Member
 
 beforeEach(async () => {
-  cluster = await MemoryCluster.start({ 'broker.session.timeout.ms': String(SESSION_MS) }, 5)
+  cluster = await MemoryCluster.start(
+    { 'broker.session.timeout.ms': String(SESSION_MS), 'metadata.voters.max': '3' },
+    5,
+  )
   ;[first, second, third] = cluster.members as [Member, Member, Member]
   while ((await votersNow()).length < 3) await cluster.pass(100)
 }, 30_000)

@@ -222,6 +222,7 @@ export class ClusterMember {
     const { consensus } = partition.replica
     const voters = new LeavingVoters({
       metadata,
+      options,
       consensus,
       peers,
       leaving: this.#leaving,

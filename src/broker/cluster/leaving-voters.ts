@@ -4,7 +4,9 @@ import { nodeOfReplica, type ReplicaId } from '../../base/replica-id.ts'
 import { allVoters, isQuorum, type Voters } from '../../raft/quorum.ts'
 import { votingBrokers } from '../metadata/broker-duty.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import { metadataVotersOf } from '../metadata/metadata-voters.ts'
+import { metadataVotersOf, VOTERS_MIN } from '../metadata/metadata-voters.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
+import { explainBrokerOption } from '../options/explained-option.ts'
 import type { Consensus } from '../partition/consensus.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import { PeerRequestError, RequestRefusal } from '../peers/peer-requests.ts'
@@ -25,6 +27,7 @@ const LEADERLESS_MS_MAX = 2000
  */
 export class LeavingVoters {
   readonly #metadata: MetadataNode
+  readonly #options: BrokerOptions
   readonly #consensus: Consensus
   readonly #peers: PeerNetwork
   readonly #leaving: LeavingBrokers
@@ -33,6 +36,7 @@ export class LeavingVoters {
 
   constructor(options: {
     readonly metadata: MetadataNode
+    readonly options: BrokerOptions
     readonly consensus: Consensus
     readonly peers: PeerNetwork
     readonly leaving: LeavingBrokers
@@ -40,6 +44,7 @@ export class LeavingVoters {
     readonly logger: Logger
   }) {
     this.#metadata = options.metadata
+    this.#options = options.options
     this.#consensus = options.consensus
     this.#peers = options.peers
     this.#leaving = options.leaving
@@ -53,10 +58,17 @@ export class LeavingVoters {
 
   /** The replicas that should vote; see metadataVotersOf. For the leader of the metadata. */
   wanted(): readonly ReplicaId[] {
+    const { self, voters } = this.#consensus
+    // The controller comes first, so that it is the last voter of its rack to be replaced.
+    const present = [...voters.current].sort((a, b) => Number(b === self) - Number(a === self))
     return (
-      this.#successors() ??
-      metadataVotersOf(votingBrokers(this.#metadata.image), this.#consensus.voters.current)
+      this.#successors() ?? metadataVotersOf(votingBrokers(this.#metadata.image), present, this.#votersMax)
     )
+  }
+
+  get #votersMax(): number {
+    const { dynamicConfigs } = this.#metadata.image
+    return Number(explainBrokerOption('metadata.voters.max', this.#options, dynamicConfigs).value)
   }
 
   /** Resolves when the metadata can be decided without this broker, or when that is not to be had. */
@@ -112,8 +124,11 @@ export class LeavingVoters {
     if (!areEnough(voters, this.#isThere)) return null
     const brokers = new Map(votingBrokers(this.#metadata.image).brokers)
     for (const [id, broker] of brokers) if (!this.#stays(id)) brokers.set(id, { ...broker, isFenced: true })
-    const successors = metadataVotersOf({ brokers }, current)
-    return areEnough({ current: successors, old: null }, this.#stays) ? successors : null
+    for (let votersMax = this.#votersMax; votersMax >= VOTERS_MIN; votersMax -= 2) {
+      const successors = metadataVotersOf({ brokers }, current, votersMax)
+      if (areEnough({ current: successors, old: null }, this.#stays)) return successors
+    }
+    return null
   }
 
   readonly #isThere = (node: number): boolean =>

@@ -125,7 +125,8 @@ export class MetadataDuties {
     const heard = [...brokers.values()]
       .filter(({ isFenced }) => !isFenced)
       .map(({ id, epoch }) => `${id}.${epoch}`)
-    const key = [...heard.sort(), ...[...duties].map(([id, duty]) => `${id} ${duty}`)].join(' ')
+    const assigned = [...duties].map(([id, duty]) => `${id} ${duty}`)
+    const key = [...heard.sort(), ...assigned, reportedInternalCount(image)].join(' ')
     if (key === this.#raisedFor) return
     const outcome = await this.#metadata.submit({ kind: 'raise-replication' })
     if ('refused' in outcome) return
@@ -138,6 +139,14 @@ export class MetadataDuties {
       )
     if (!outcome.hasMore) this.#raisedFor = key
   }
+}
+
+/** A partition gets other replicas only after its first leader has reported, which can be after the last broker has joined. */
+function reportedInternalCount({ topics }: MetadataImage): number {
+  let count = 0
+  for (const { internal, partitions } of topics.values())
+    if (internal) for (const { minor } of partitions) if (minor !== -1) count++
+  return count
 }
 
 /** Whether partitions are to have a replica on a broker. */

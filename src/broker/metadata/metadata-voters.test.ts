@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { replicaIdOf } from '../../base/replica-id.ts'
+import { nodeOfReplica, replicaIdOf } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { BrokerImage } from './broker-image.ts'
 import { metadataVotersOf } from './metadata-voters.ts'
@@ -15,7 +15,19 @@ function broker(id: number, rest: Partial<BrokerImage> = {}): BrokerImage {
 
 const voter = (id: number, directoryName = `d${id}`) => replicaIdOf(id, directory(directoryName), 0)
 const voters = (present: readonly string[], ...brokers: BrokerImage[]) =>
-  metadataVotersOf({ brokers: new Map(brokers.map((one) => [one.id, one])) }, present)
+  metadataVotersOf({ brokers: new Map(brokers.map((one) => [one.id, one])) }, present, 3)
+
+/** The ids of the voters after brokers of these racks have joined one by one. */
+function votersAfterJoins(racks: string, votersMax = 5): number[] {
+  const brokers = new Map<number, BrokerImage>()
+  let present: readonly string[] = [voter(1)]
+  for (const [index, rack] of [...racks].entries()) {
+    brokers.set(index + 1, broker(index + 1, { rack: rack === '-' ? null : rack }))
+    present = metadataVotersOf({ brokers }, present, votersMax)
+    expect(metadataVotersOf({ brokers }, present, votersMax)).toBe(present)
+  }
+  return present.map(nodeOfReplica).sort()
+}
 
 describe('the voters of the metadata', () => {
   it('are one for up to two brokers, and three for more', () => {
@@ -48,6 +60,29 @@ describe('the voters of the metadata', () => {
     const wiped = broker(2, { directoryId: directory('other') })
     expect(voters(present, broker(1), wiped, broker(3))).toEqual([voter(1), voter(3), voter(2, 'other')])
     expect(voters(present, broker(1), { ...wiped, isFenced: true }, broker(3))).toBe(present)
+  })
+
+  it.each([
+    ['aabc', [1, 3, 4]],
+    ['aabbc', [1, 2, 3, 4, 5]],
+    ['aaabc', [1, 4, 5]],
+    ['aaaabbc', [1, 2, 5, 6, 7]],
+    ['aaabb', [1, 2, 3, 4, 5]],
+    ['----', [1, 2, 3]],
+    ['------', [1, 2, 3, 4, 5]],
+  ])('are spread over the racks %s, without a majority in one rack if possible', (racks, expected) => {
+    expect(votersAfterJoins(racks)).toEqual(expected)
+  })
+
+  it('are limited to the largest odd number within the maximum', () => {
+    expect(votersAfterJoins('aabbc', 4)).toEqual([1, 3, 5])
+    expect(votersAfterJoins('--------', 7)).toHaveLength(7)
+  })
+
+  it('stay five while two of five brokers are fenced', () => {
+    const present = [1, 2, 3, 4, 5].map((id) => voter(id))
+    const brokers = new Map([1, 2, 3, 4, 5].map((id) => [id, broker(id, { isFenced: id > 3 })]))
+    expect(metadataVotersOf({ brokers }, present, 5)).toBe(present)
   })
 
   it('are fewer once one is unregistered', () => {

@@ -213,6 +213,20 @@ describe('replication', () => {
   const replicasOf = (cluster: MetadataCluster, name: string) =>
     cluster.state.topics.get(name)!.partitions.map(({ replicas }) => replicas)
 
+  it('moves replicas of internal topics to a rack that joins late, and leaves user topics alone', () => {
+    const cluster = MetadataCluster.of(['a', 'a', 'b'])
+    for (const name of [OFFSETS_TOPIC, 'user']) {
+      cluster.create(name)
+      cluster.report(name, cluster.partition(name, 0).replicas[0]!)
+    }
+    expect(raise(cluster).changedCount).toBe(0)
+    cluster.register(4, { rack: 'c' })
+    expect(raise(cluster).changedCount).toBe(1)
+    const racks = replicasOf(cluster, OFFSETS_TOPIC)[0]!.map((id) => cluster.state.brokers.get(id)!.rack)
+    expect(racks.sort()).toEqual(['a', 'b', 'c'])
+    expect(raise(cluster).changedCount).toBe(0)
+  })
+
   it('rises with the brokers, but for topics whose creator has said how many replicas they have', () => {
     const cluster = MetadataCluster.of([null])
     cluster.create('default', { partitionCount: 6 })

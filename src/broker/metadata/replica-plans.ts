@@ -10,7 +10,7 @@ import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { replicasFault } from './assignment.ts'
 import { dutiesOf, isToBeEmpty, placeableBrokers } from './broker-duty.ts'
-import { hasReplica } from './broker-image.ts'
+import { type BrokerImage, hasReplica } from './broker-image.ts'
 import { epochRefusal } from './broker-plans.ts'
 import { internalReplicationFactor } from './internal-topics.ts'
 import type { Assignment, CommandOf, Refused, ReportedPartition } from './metadata-command.ts'
@@ -199,8 +199,9 @@ export function planRaise(
   options: BrokerOptions,
   random: number,
 ): { readonly event: MetadataEvent | null; readonly changedCount: number; readonly hasMore: boolean } {
-  const placement = new ReplicaPlacement(placeableBrokers(state), random)
-  const lacking = lackingPartitions(state, options, placement)
+  const placeable = placeableBrokers(state)
+  const placement = new ReplicaPlacement(placeable, random)
+  const lacking = lackingPartitions(state, options, placement, openRacksOf(placeable))
   if (lacking.length === 0) return { event: null, changedCount: 0, hasMore: false }
   const generation = state.given.generation + 1
   const changes = new ChangesByTopic<ReplicaChange>()
@@ -209,9 +210,10 @@ export function planRaise(
   let changedCount = 0
   let at = 0
   for (; at < lacking.length && changedCount < RAISED_MAX; at++) {
-    const { topicId, partition, factor } = lacking[at]!
+    const { topicId, partition, factor, crowded } = lacking[at]!
     const { index, replicas, replicaIds: before } = partition
-    const raised = raisedReplicas(replicas, replicas.filter(stays), factor, placement)
+    const staying = replicas.filter((id) => stays(id) && !crowded.includes(id))
+    const raised = raisedReplicas(replicas, staying, factor, placement)
     const replicaIds = changedReplicaIds(partition, raised, generation, state)
     if (isSameList(replicaIds, before)) continue
     changes.set(topicId, { index, replicaIds })
@@ -246,17 +248,47 @@ interface LackingPartition {
   readonly topicId: Uuid
   readonly partition: PartitionImage
   readonly factor: number
+  /** See crowdedReplicas. */
+  readonly crowded: readonly number[]
+}
+
+const NO_REPLICAS: readonly number[] = []
+
+/** The racks that have a broker which can take a replica. */
+function openRacksOf(brokers: readonly BrokerImage[]): ReadonlySet<string> {
+  return new Set(
+    brokers.flatMap(({ rack, isFenced, isDiskLow }) =>
+      rack === null || isFenced || isDiskLow ? [] : [rack],
+    ),
+  )
+}
+
+/**
+ * The replicas that share a rack with an earlier one and can move to a rack that the partition does not use. Internal topics are created
+ * while brokers are still joining, so their placement would otherwise depend on the order of the joins.
+ */
+function crowdedReplicas(
+  { replicas }: PartitionImage,
+  { brokers }: MetadataState,
+  openRacks: ReadonlySet<string>,
+): readonly number[] {
+  const racks = replicas.map((id) => brokers.get(id)?.rack ?? null)
+  const unusedCount = [...openRacks].filter((rack) => !racks.includes(rack)).length
+  return replicas
+    .filter((_, at) => racks[at] !== null && racks.indexOf(racks[at]!) < at)
+    .slice(0, unusedCount)
 }
 
 /**
  * The partitions that have had a leader and have fewer replicas than they should, lost ones on a broker that is heard, or some on a broker
- * that is to be empty. All but those that are to have more, or other ones, are counted in `placement`: they may all be on one broker as yet,
+ * that is to be empty, or in an internal topic some that can move to an unused rack. All but those that are to have more, or other ones, are counted in `placement`: they may all be on one broker as yet,
  * which says nothing of where they will be.
  */
 function lackingPartitions(
   state: MetadataState,
   options: BrokerOptions,
   placement: ReplicaPlacement,
+  openRacks: ReadonlySet<string>,
 ): LackingPartition[] {
   const judged = new Map<ReplicaId, boolean>()
   const isToReplace = (id: ReplicaId): boolean => {
@@ -271,12 +303,16 @@ function lackingPartitions(
   const isToLeave = (node: number): boolean => isToBeEmpty(duties, node)
   for (const topic of state.topics.values()) {
     const factor = replicationFactorOf(topic, options, placement.brokerCount)
+    const isToSpread = topic.internal && topic.hasDefaultReplication
     for (const partition of topic.partitions) {
+      const crowded = isToSpread ? crowdedReplicas(partition, state, openRacks) : NO_REPLICAS
       const isToRise = isReported(partition) && partition.replicas.length < factor
-      const isToMove = duties.size > 0 && isReported(partition) && partition.replicas.some(isToLeave)
+      const isToMove =
+        isReported(partition) &&
+        (crowded.length > 0 || (duties.size > 0 && partition.replicas.some(isToLeave)))
       if (!isToRise && !isToMove) placement.count(partition.replicas)
       if (isToRise || isToMove || (isReported(partition) && partition.replicaIds.some(isToReplace)))
-        lacking.push({ topicId: topic.id, partition, factor })
+        lacking.push({ topicId: topic.id, partition, factor, crowded })
     }
   }
   return lacking

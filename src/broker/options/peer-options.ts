@@ -1,4 +1,4 @@
-import { boolean, list, long, password, string } from '../../base/options.ts'
+import { boolean, int, list, long, password, string } from '../../base/options.ts'
 import { hostAndPortFault, NO_LISTENER } from './host-and-port.ts'
 
 /** Options of what brokers of one cluster say to each other. */
@@ -15,13 +15,18 @@ export const peerOptions = {
   ),
   'peer.join': list(
     null,
-    'The peer.listener addresses (HOST:PORT) of one or more brokers in an existing cluster. A broker with an empty data directory joins that cluster.',
+    'The peer.listener addresses (HOST:PORT) of one or more brokers in an existing cluster. A broker with an empty data directory joins that cluster. A member uses the addresses to find brokers whose addresses have changed.',
     { own: true },
   ),
   'peer.initial.brokers': list(
     null,
-    'The peer.listener addresses (HOST:PORT) of all brokers of a new cluster. Use the same list on each broker. The first broker in the list creates the cluster once all are reachable, unless one of them is already in a cluster. Ignored after a broker has joined.',
+    'The peer.listener addresses (HOST:PORT) of all brokers of a new cluster. Use the same list on each broker. The first broker in the list creates the cluster once all are reachable, unless one of them is already in a cluster. After a broker has joined, it uses the list only to find brokers whose addresses have changed.',
     { own: true },
+  ),
+  'metadata.voters.max': int(
+    '5',
+    'Maximum number of brokers that vote in the metadata quorum. The controller chooses an odd number of voters, spread over racks. It chooses fewer than the maximum if one rack would otherwise hold a majority.',
+    { own: true, dynamic: true, min: 3, max: 9 },
   ),
   'features.auto.activation': boolean(
     'true',
