@@ -1,6 +1,7 @@
 import { type Environment, systemEnvironment } from '../../src/base/environment.ts'
 import type { HttpSender } from '../../src/base/http-sender.ts'
 import { type Logger, silentLogger } from '../../src/base/logger.ts'
+import type { Network } from '../../src/base/network.ts'
 import { Broker } from '../../src/broker/assembly/broker.ts'
 import { BrokerOptions } from '../../src/broker/options/broker-options.ts'
 import type { System } from '../../src/machine/system/system.ts'
@@ -17,6 +18,8 @@ interface Surroundings {
   readonly systems?: readonly System[]
   /** For requests of systems to the outside. */
   readonly sender?: HttpSender
+  /** The network between brokers. Clients always use the machine's. */
+  readonly network?: Network
 }
 
 /** A whole broker in this process, on a disk in memory and a free port. */
@@ -111,7 +114,7 @@ export class MemoryBroker {
 function startBroker(
   settings: Readonly<Record<string, string>>,
   fileSystem: MemoryFileSystem,
-  { environment = systemEnvironment, logger = silentLogger, systems = [], sender }: Surroundings,
+  { environment = systemEnvironment, logger = silentLogger, systems = [], sender, network }: Surroundings,
 ): Promise<Broker> {
   const options = BrokerOptions.from({
     'log.dirs': '/data',
@@ -119,6 +122,6 @@ function startBroker(
     'group.initial.rebalance.delay.ms': '0',
     ...settings,
   })
-  const around = { options, environment, logger, fileSystem, systems }
+  const around = { options, environment, logger, fileSystem, systems, ...(network && { network }) }
   return Broker.start(sender === undefined ? around : { ...around, sender })
 }

@@ -18,8 +18,9 @@ import { MachinePartition } from '../partition/machine-partition.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/registry.ts'
 import { PeerNetwork } from '../peers/peer-network.ts'
-import { objectOf } from '../peers/shapes.ts'
+import { RELAY_FEATURE } from '../peers/relays.ts'
 import type { AddressBook } from './address-book.ts'
+import { AddressDiscovery } from './address-discovery.ts'
 import type { ClusterClock } from './cluster-clock.ts'
 import { tellCommits } from './commit-news.ts'
 import type { HeldCommits } from './cut-part.ts'
@@ -32,7 +33,6 @@ import { LeaderElections } from './leader-elections.ts'
 import { LeadershipTransfers } from './leadership-transfers.ts'
 import { LeavingVoters } from './leaving-voters.ts'
 import { Membership, serveMembership } from './membership.ts'
-import { ADDRESS_FIELDS, node } from './metadata-command-shape.ts'
 import { MetadataDuties } from './metadata-duties.ts'
 import { MetadataFollower } from './metadata-follower.ts'
 import { MetadataQuorum } from './metadata-quorum.ts'
@@ -43,16 +43,10 @@ import { RemoteMetadata } from './remote-metadata.ts'
 import type { Replication } from './replication.ts'
 import { tellRoom } from './room-news.ts'
 
-/** The request of a broker that is reached elsewhere than before. */
-const MOVED = 'moved'
-const TELL_MS = 1000
 const HAND_OVER_MS = 5000
 /** The same for one partition, whose log here is damaged. */
 const LEAD_ELSEWHERE_MS = 1000
-const TELLS_MAX = 30
 const LEAVE_MS = 500
-
-const isMoved = objectOf<{ readonly nodeId: number } & PeerAddress>({ nodeId: node, ...ADDRESS_FIELDS })
 
 interface MemberSetting {
   readonly options: BrokerOptions
@@ -80,7 +74,6 @@ export class ClusterMember {
   #voters: LeavingVoters | null = null
   #ranges: RangeReads | null = null
   #diskDuties: DiskDuties | null = null
-  #isClosed = false
   #ended: Promise<void> | null = null
 
   private constructor(setting: MemberSetting, peers: PeerNetwork, leaving: LeavingBrokers) {
@@ -103,7 +96,13 @@ export class ClusterMember {
       ...{ network, environment, logger, secret: options.get('peer.secret') },
       featuresFault: (features) => member?.releaseFault(features) ?? null,
       ...options.peerListener!,
-      identity: { clusterId, nodeId: options.nodeId, directoryId, incarnation, features: OWN_FEATURES },
+      identity: {
+        clusterId,
+        nodeId: options.nodeId,
+        directoryId,
+        incarnation,
+        features: [...OWN_FEATURES, RELAY_FEATURE],
+      },
       rawBytesMax: options.get('socket.request.max.bytes'),
       listener: {
         connected: (node) => {
@@ -129,28 +128,25 @@ export class ClusterMember {
     return member
   }
 
-  /**
-   * Looks for other brokers where they were last: `named` are those that the metadata here name. Those with larger numbers connect by
-   * themselves, but may not know where this one is by now: they are told.
-   */
+  /** Connects to the other brokers at their last known addresses, and searches for those that have moved. `named` are those in the local metadata log. */
   look(named: readonly Member[]): void {
-    const { addresses, options } = this.#setting
-    for (const member of named) if (member.id !== options.nodeId) addresses.note(member)
-    for (const { id, host, port } of addresses.members) {
-      if (id === options.nodeId) continue
-      this.peers.meet(id, host, port)
-      if (id > options.nodeId) void this.#tellAddress({ id, host, port }, TELLS_MAX)
-    }
-  }
-
-  async #tellAddress({ id, host, port }: Member, timesLeft: number): Promise<void> {
-    const { environment, options } = this.#setting
-    if (this.#isClosed || this.peers.isConnected(id) || timesLeft === 0) return
-    const body = { nodeId: options.nodeId, ...this.address }
-    const asked = this.peers.requestAsGuest({ host, port, name: MOVED, body, timeoutMs: TELL_MS })
-    // Where nobody answers it is tried again; whoever starts later finds this one in the metadata.
-    await asked.catch(() => {})
-    environment.setTimer(TELL_MS, () => void this.#tellAddress({ id, host, port }, timesLeft - 1))
+    const { addresses, options, environment } = this.#setting
+    const own = { id: options.nodeId, ...this.address }
+    for (const member of named) if (member.id !== own.id) addresses.note(member)
+    for (const { id, host, port } of addresses.members) if (id !== own.id) this.peers.meet(id, host, port)
+    const configured = [...(options.get('peer.initial.brokers') ?? []), ...(options.get('peer.join') ?? [])]
+    // Another broker may have taken over this broker's previous address.
+    const seeds = [...configured.map(hostAndPortOf), ...named.filter(({ id }) => id === own.id)]
+    const registered = () => this.#metadata?.image.brokers ?? new Map()
+    const discovery = new AddressDiscovery({
+      own,
+      seeds,
+      registered,
+      peers: this.peers,
+      addresses,
+      environment,
+    })
+    this.#closing.push(() => discovery.close())
   }
 
   /** The commits of the leaders here, to be held back for a cut. */
@@ -198,10 +194,6 @@ export class ClusterMember {
       if (other === partition) changed(isLed)
     })
     remote.serve(metadata)
-    this.peers.serveGuests(MOVED, isMoved, async ({ nodeId, host, port }) => {
-      const isOther = nodeId !== options.nodeId && metadata.image.brokers.has(nodeId)
-      if (isOther && !this.peers.isConnected(nodeId)) this.peers.meet(nodeId, host, port)
-    })
     serveJoining(this.peers, metadata, environment, this.address)
     serveMembership(this.peers, metadata)
     const { nodeId } = options
@@ -406,7 +398,6 @@ export class ClusterMember {
   }
 
   async #close(): Promise<void> {
-    this.#isClosed = true
     for (const close of this.#closing) close()
     this.#setting.replication.close()
     await Promise.all([this.peers.close(), this.#setting.addresses.saved()])

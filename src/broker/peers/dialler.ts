@@ -6,15 +6,28 @@ import { checkRelease, type Hello, type Purpose } from './hello.ts'
 import { type PairChannel, type PairOwner, PeerPair } from './peer-pair.ts'
 import type { PeerSetting } from './peer-setting.ts'
 import { PeerRefusedError } from './refusal.ts'
+import type { Relays } from './relays.ts'
 
 /** Short, since an attempt whose first packet was lost hears of a healed network only a second or more after that. */
 const CONNECT_MS_MAX = 600
 const RETRY_MS_MIN = 50
 const RETRY_MS_MAX = 300
+/** The direct route and three relays. */
+const ROUTES_PER_ROUND_MAX = 4
+/** The interval between direct attempts while the pair is relayed. */
+const PROBE_MS = 1000
+/** The longest time that a relay is kept because the direct link failed again soon after it had recovered. */
+const HOLD_MS_MAX = 60_000
+
+/** The node id of a relay, or DIRECT. */
+type Route = number | null
+const DIRECT = null
 
 /** Hears of what a dialler does. */
 interface DiallerOwner extends PairOwner {
   readonly setting: PeerSetting
+  readonly relays: Relays
+  relaysTo(node: number): number[]
   /** A number for the next pair of connections: larger than all before. */
   nextLink(): number
   /** A pair is being made. It replaces the one before. */
@@ -23,7 +36,10 @@ interface DiallerOwner extends PairOwner {
   missed(node: number, address: string, error: Error): void
 }
 
-/** Connects to one other broker, again and again until it is reached, with a pause that grows from 50 to 300 ms. */
+/**
+ * Keeps one other broker connected. Each round tries the direct route and then relays, and the pause between rounds grows from 50 to
+ * 300 ms. A relayed pair stays in use until a direct handshake succeeds.
+ */
 export class Dialler {
   readonly #node: number
   readonly #owner: DiallerOwner
@@ -37,13 +53,19 @@ export class Dialler {
   #handshake: Handshake | null = null
   /** Grows when what is under way does not count any more. */
   #attempt = 0
+  /** The routes that this round has tried. */
+  readonly #tried = new Set<Route>()
+  /** How long a new relayed pair is used before the direct route is tried again. */
+  #holdMs = PROBE_MS
+  /** When a direct connection last replaced a relayed pair; null if the pair has not been direct since it was last relayed. */
+  #recoveredMs: number | null = null
 
   constructor(node: number, host: string, port: number, owner: DiallerOwner) {
     this.#node = node
     this.#host = host
     this.#port = port
     this.#owner = owner
-    this.#begin()
+    this.#beginRound()
   }
 
   /** The other broker is to be found there from now on. A pair that is open stays. */
@@ -53,16 +75,16 @@ export class Dialler {
     this.#port = port
     if (this.#pair?.isOpen) return
     this.stop()
-    this.#begin()
+    this.#beginRound()
   }
 
-  /** The pair is lost: begins again, after a pause. */
-  lost(): void {
+  /** Starts a new round after a pause. `prefersRelay`: the direct link drops packets, so an attempt on it would take long to fail. */
+  lost(prefersRelay = false): void {
     this.stop()
     const { environment } = this.#owner.setting
     const delayMs = this.#retryMs * (0.5 + environment.random() / 2)
     this.#retryMs = Math.min(RETRY_MS_MAX, 2 * this.#retryMs)
-    this.#timer = environment.setTimer(delayMs, () => this.#begin())
+    this.#timer = environment.setTimer(delayMs, () => this.#beginRound(prefersRelay))
   }
 
   /** Ends what is under way, and the pair with it. */
@@ -74,18 +96,45 @@ export class Dialler {
     this.#pair = null
   }
 
-  #begin(): void {
+  #beginRound(prefersRelay = false): void {
+    this.#tried.clear()
+    this.#begin(prefersRelay ? (this.#untriedRelay() ?? DIRECT) : DIRECT)
+  }
+
+  #untriedRelay(): number | undefined {
+    const relays = this.#owner.relaysTo(this.#node).filter((relay) => !this.#tried.has(relay))
+    if (relays.length <= 1) return relays[0]
+    return relays[Math.floor(this.#owner.environment.random() * relays.length)]
+  }
+
+  #probeIn(delayMs: number): void {
+    this.#timer = this.#owner.environment.setTimer(delayMs, () => this.#begin(DIRECT))
+  }
+
+  /** Doubles the time on a relay whenever the direct link fails soon after it recovered, so that a flapping link is avoided. */
+  #holdRelay(): void {
+    const nowMs = this.#owner.environment.monotonicMs()
+    const isFlapping = this.#recoveredMs !== null && nowMs - this.#recoveredMs < HOLD_MS_MAX
+    this.#holdMs = isFlapping ? Math.min(HOLD_MS_MAX, 2 * this.#holdMs) : PROBE_MS
+    this.#recoveredMs = null
+    this.#probeIn(this.#holdMs)
+  }
+
+  #begin(route: Route): void {
+    this.#tried.add(route)
     const attempt = ++this.#attempt
     const link = this.#owner.nextLink()
-    this.#connect(attempt, { channel: 'control', link }, (control, other) => {
+    this.#connect(attempt, route, { channel: 'control', link }, (control, other) => {
+      if (this.#pair?.isOpen) this.#recoveredMs = this.#owner.environment.monotonicMs()
       const pair = new PeerPair(this.#node, other, this.#owner)
       this.#pair = pair
       pair.add('control', control)
       this.#owner.began(pair)
-      this.#connect(attempt, { channel: 'data', link }, (data) => {
+      this.#connect(attempt, route, { channel: 'data', link }, (data) => {
         pair.add('data', data)
         this.#retryMs = RETRY_MS_MIN
-        this.#reason = ''
+        if (route === DIRECT) this.#reason = ''
+        else this.#holdRelay()
         pair.open()
       })
     })
@@ -93,21 +142,27 @@ export class Dialler {
 
   #connect(
     attempt: number,
+    route: Route,
     purpose: Purpose & { channel: PairChannel },
     agreed: (connection: FrameConnection, other: Hello) => void,
   ): void {
     const { network } = this.#owner.setting
-    network.connect(this.#host, this.#port, CONNECT_MS_MAX).then(
+    const connecting =
+      route === DIRECT
+        ? network.connect(this.#host, this.#port, CONNECT_MS_MAX)
+        : this.#owner.relays.connect(route, this.#node, purpose.channel, CONNECT_MS_MAX)
+    connecting.then(
       (wire) => {
-        if (attempt === this.#attempt) this.#introduce(attempt, wire, purpose, agreed)
+        if (attempt === this.#attempt) this.#introduce(attempt, route, wire, purpose, agreed)
         else wire.destroy()
       },
-      (error: Error) => this.#missed(attempt, error),
+      (error: Error) => this.#missed(attempt, route, error),
     )
   }
 
   #introduce(
     attempt: number,
+    route: Route,
     wire: Wire,
     purpose: Purpose,
     agreed: (connection: FrameConnection, other: Hello) => void,
@@ -123,7 +178,7 @@ export class Dialler {
       },
       failed: (error) => {
         this.#handshake = null
-        this.#missed(attempt, error)
+        this.#missed(attempt, route, error)
       },
     })
   }
@@ -141,10 +196,21 @@ export class Dialler {
     checkRelease(this.#owner.setting, other)
   }
 
-  #missed(attempt: number, error: Error): void {
+  #missed(attempt: number, route: Route, error: Error): void {
     if (attempt !== this.#attempt) return
-    if (error.message !== this.#reason) this.#owner.missed(this.#node, `${this.#host}:${this.#port}`, error)
-    this.#reason = error.message
-    this.lost()
+    if (route === DIRECT && error.message !== this.#reason) {
+      this.#reason = error.message
+      this.#owner.missed(this.#node, `${this.#host}:${this.#port}`, error)
+    }
+    if (this.#pair?.isOpen) {
+      this.#probeIn(PROBE_MS)
+      return
+    }
+    const next = this.#tried.has(DIRECT) ? this.#untriedRelay() : DIRECT
+    if (next === undefined || this.#tried.size >= ROUTES_PER_ROUND_MAX) this.lost()
+    else {
+      this.stop()
+      this.#begin(next)
+    }
   }
 }

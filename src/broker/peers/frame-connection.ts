@@ -4,12 +4,18 @@ import type { Wire, WireReader } from '../../base/network.ts'
 import { CONTROL_BYTES_MAX, type Frame, FrameError, OWN_KINDS, packr } from './frame.ts'
 import { FrameReader } from './frame-reader.ts'
 import { FrameWriter } from './frame-writer.ts'
+import { Tunnel } from './tunnel.ts'
 
 /** Beats of silence after which the other side counts as gone. */
 const SILENT_BEATS_MAX = 5
 
 const ALIVE = packr.pack([])
 const NO_PIECES: readonly Buffer[] = []
+
+/** The other broker has sent nothing for too long: it hangs, or the link to it drops packets. */
+export class HeartbeatTimeoutError extends Error {
+  override readonly name = 'HeartbeatTimeoutError'
+}
 
 /** The user of one connection. */
 export interface FrameHandler {
@@ -26,6 +32,8 @@ export interface FrameHandler {
 /** A connection that carries frames. Those of one turn leave by one write. */
 export class FrameConnection implements WireReader {
   readonly remoteAddress: string
+  /** The broker that forwards this connection; null if it is direct. */
+  readonly relay: number | null
   handler: FrameHandler
   isClosed = false
   readonly #wire: Wire
@@ -43,6 +51,7 @@ export class FrameConnection implements WireReader {
     this.handler = handler
     this.#reader = new FrameReader(frameBytesMax)
     this.remoteAddress = wire.remoteAddress
+    this.relay = wire instanceof Tunnel ? wire.relay : null
     wire.start(this)
   }
 
@@ -93,7 +102,7 @@ export class FrameConnection implements WireReader {
     this.#hasSpoken = false
     if (this.#isPaused) this.#silentBeats = 0
     else if (++this.#silentBeats > SILENT_BEATS_MAX)
-      this.giveUp(new Error('no heartbeat from the other broker for 5 s'))
+      this.giveUp(new HeartbeatTimeoutError('no heartbeat from the other broker for 5 s'))
   }
 
   /** Sends a last frame, and closes when it has gone. What comes meanwhile is dropped. */

@@ -20,6 +20,8 @@ export const OWN_KINDS = {
   request: 6,
   reply: 7,
   failure: 8,
+  /** A message of a tunnel between two brokers that have no direct connection; see Relays. */
+  relayed: 9,
 } as const
 export const FIRST_FREE_KIND = 16
 

@@ -36,7 +36,7 @@ interface PeerNetworkOptions extends PeerSetting {
 /**
  * The connections of one broker to all others of its cluster: a pair for each, control and data, made by the broker with the larger
  * number. Frames of one channel arrive in order, whole and once, or both connections are lost. Nothing is encrypted; with a secret
- * nobody gets in who does not know it.
+ * nobody gets in who does not know it. If the link between two brokers is down, their pair runs through a third broker (see Relays).
  */
 export class PeerNetwork {
   readonly #table: PeerTable
@@ -56,7 +56,9 @@ export class PeerNetwork {
     const handlers = { byName: this.#handlers, faulted: this.#faulted }
     this.#log = new LogThrottle(logger, environment)
     this.#refused = new RefusedConnections(this.#log, environment)
-    this.#table = new PeerTable(setting, handlers, frameBytesMax, listener, this.#log)
+    this.#table = new PeerTable(setting, handlers, frameBytesMax, listener, this.#log, (wire) =>
+      this.#accept(wire),
+    )
   }
 
   /** Listens for other brokers. Rejects where the address cannot be had. */
@@ -103,6 +105,11 @@ export class PeerNetwork {
 
   isConnected(node: number): boolean {
     return this.#table.isConnected(node)
+  }
+
+  /** Whether `node` is connected through a third broker, because the direct connection failed. */
+  isRelayed(node: number): boolean {
+    return this.isConnected(node) && this.#table.pairOf(node)?.relay !== null
   }
 
   /** The data directory of a broker that is connected; null: it is not. */

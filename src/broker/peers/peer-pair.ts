@@ -10,6 +10,9 @@ export type PairChannel = Exclude<ChannelName, 'guest'>
 /** Unsent bytes of a channel above which nothing more is taken. */
 const BUFFERED_BYTES_MAX = { control: 1024 * 1024, data: 8 * 1024 * 1024 } as const
 
+/** Tunnels limit their own unsent bytes. This limit only protects against a broker that ignores its window. */
+const RELAYED_BYTES_MAX = 32 * 1024 * 1024
+
 const OPEN = packr.pack([])
 
 /** Hears of one pair of connections. */
@@ -20,6 +23,8 @@ export interface PairOwner {
   /** Both connections are there, on both sides. */
   opened(pair: PeerPair): void
   frame(pair: PeerPair, frame: Frame): void
+  /** Handles a frame of the kind `relayed`. */
+  relayed(pair: PeerPair, frame: Frame): void
   /** A channel that has refused a frame takes some again. */
   drained(pair: PeerPair, channel: PairChannel): void
   /** Both connections are closed. Not called after `close`. */
@@ -57,6 +62,11 @@ export class PeerPair {
     return this.#all()[0]?.remoteAddress ?? ''
   }
 
+  /** The broker that forwards both connections; null if they are direct. */
+  get relay(): number | null {
+    return this.#connections.control?.relay ?? null
+  }
+
   add(channel: PairChannel, connection: FrameConnection): void {
     const { environment, handlers, frameBytesMax } = this.#owner
     this.#connections[channel] = connection
@@ -86,6 +96,20 @@ export class PeerPair {
       return false
     }
     connection.send(kind, packr.pack(fields), bytes, released)
+    return true
+  }
+
+  /** Like `send`, for a frame of the kind `relayed`. It is accepted even when the channel rejects other frames. */
+  sendRelayed(
+    channel: PairChannel,
+    fields: readonly unknown[],
+    bytes: readonly Buffer[],
+    released: (() => void) | null,
+  ): boolean {
+    const connection = this.#connections[channel]
+    if (!this.isOpen || connection === null || connection.isClosed) return false
+    if (connection.bufferedBytes >= RELAYED_BYTES_MAX) return false
+    connection.send(OWN_KINDS.relayed, packr.pack(fields), bytes, released)
     return true
   }
 
@@ -147,6 +171,7 @@ export class PeerPair {
         `received an inter-broker frame of type ${kind} before both connections were established`,
       )
     else if (kind >= FIRST_FREE_KIND) this.#owner.frame(this, frame)
+    else if (kind === OWN_KINDS.relayed) this.#owner.relayed(this, frame)
     else if (channel === 'control' && kind >= OWN_KINDS.request) this.#requests!.take(frame)
     else throw new FrameError(`unknown inter-broker frame type ${kind}`)
   }

@@ -1,15 +1,17 @@
 import { assert } from '../../base/assert.ts'
 import type { Timer } from '../../base/environment.ts'
 import type { LogThrottle } from '../../base/log-throttle.ts'
+import type { Wire } from '../../base/network.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { Dialler } from './dialler.ts'
 import type { Frame } from './frame.ts'
-import type { FrameConnection } from './frame-connection.ts'
+import { type FrameConnection, HeartbeatTimeoutError } from './frame-connection.ts'
 import { checkRelease, type Hello, nodeTaken } from './hello.ts'
 import { type PairChannel, type PairOwner, PeerPair } from './peer-pair.ts'
 import type { RequestHandlers } from './peer-requests.ts'
 import type { PeerSetting } from './peer-setting.ts'
 import { PeerRefusedError } from './refusal.ts'
+import { RELAY_FEATURE, Relays } from './relays.ts'
 import { tellEnd } from './tell-end.ts'
 
 const BEAT_MS = 1000
@@ -55,6 +57,9 @@ export class PeerTable implements PairOwner {
   setting: PeerSetting
   readonly handlers: RequestHandlers
   readonly frameBytesMax: number
+  readonly relays = new Relays(this)
+  /** Starts the handshake of a connection that another broker has opened through a relay. */
+  readonly accept: (wire: Wire) => void
   readonly #listener: PeerListener
   readonly #log: LogThrottle
   readonly #peers = new Map<number, Peer>()
@@ -68,7 +73,9 @@ export class PeerTable implements PairOwner {
     frameBytesMax: number,
     listener: PeerListener,
     log: LogThrottle,
+    accept: (wire: Wire) => void,
   ) {
+    this.accept = accept
     this.setting = setting
     this.handlers = handlers
     this.frameBytesMax = frameBytesMax
@@ -78,6 +85,10 @@ export class PeerTable implements PairOwner {
 
   get environment(): PeerSetting['environment'] {
     return this.setting.environment
+  }
+
+  get nodeId(): number | null {
+    return this.setting.identity.nodeId
   }
 
   /** This broker has another identity now. */
@@ -136,6 +147,17 @@ export class PeerTable implements PairOwner {
   /** The connections to `node`, or one of them; null: there is none. */
   pairOf(node: number): PeerPair | null {
     return this.#peers.get(node)?.pair ?? null
+  }
+
+  /** The open pair of connections to `node`, if it can carry tunnels. */
+  relayPairOf(node: number): PeerPair | null {
+    const pair = this.pairOf(node)
+    return pair?.isOpen && pair.relay === null && pair.other.features.includes(RELAY_FEATURE) ? pair : null
+  }
+
+  /** The brokers that may be able to forward a connection to `node`. */
+  relaysTo(node: number): number[] {
+    return [...this.#peers.keys()].filter((other) => other !== node && this.relayPairOf(other) !== null)
   }
 
   close(): void {
@@ -204,12 +226,22 @@ export class PeerTable implements PairOwner {
     const peer = this.#peers.get(node)!
     peer.isConnected = true
     this.#beatTimer ??= this.environment.setTimer(BEAT_MS, this.#beat)
-    this.#log.log('info', 'connected to another broker', { node })
+    if (pair.relay === null) this.#log.log('info', 'connected to another broker', { node })
+    else
+      this.#log.log(
+        'warn',
+        'connected to another broker through a relay because the direct connection failed; check the network between the two brokers',
+        { node, relay: pair.relay },
+      )
     this.#listener.connected(node, other)
   }
 
   frame({ node }: PeerPair, frame: Frame): void {
     this.#listener.frame(node, frame)
+  }
+
+  relayed(pair: PeerPair, frame: Frame): void {
+    this.relays.take(pair, frame)
   }
 
   drained({ node }: PeerPair, channel: PairChannel): void {
@@ -220,7 +252,7 @@ export class PeerTable implements PairOwner {
     const { node } = pair
     const peer = this.#peers.get(node)!
     peer.pair = null
-    peer.dialler?.lost()
+    peer.dialler?.lost(error instanceof HeartbeatTimeoutError && pair.relay === null)
     const fields = { node, address: pair.remoteAddress }
     if (error?.cause === undefined && this.#listener.isLeaving?.(node) === true)
       this.#log.log('info', 'another broker shut down', fields)
