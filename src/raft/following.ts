@@ -62,6 +62,11 @@ export class Following {
     return this.#heardStart >= this.#resetTo ? this.#heardCommit : null
   }
 
+  /** The highest log start offset that the leader has sent, or -1. */
+  get heardStart(): number {
+    return this.#heardStart
+  }
+
   /** The leader says that `commit` is committed, once: it counts also for entries that come later. Returns what is committed here. */
   hearCommit({ commit, startOffset }: Pick<Append, 'commit' | 'startOffset'>): LogPosition {
     this.#heardStart = Math.max(this.#heardStart, startOffset)

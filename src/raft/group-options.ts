@@ -16,4 +16,6 @@ export interface GroupOptions {
   readonly isGone: (voter: ReplicaId) => boolean
   /** Asked by a leader that has more to commit: false holds that back, and `progressed` is to be called when it may go on. */
   readonly mayCommit: () => boolean
+  /** Like `mayCommit`, for leaving a joint configuration. Default: always allowed. */
+  readonly mayEndChange?: () => boolean
 }

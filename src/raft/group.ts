@@ -5,7 +5,7 @@ import type { ReplicaId } from '../base/replica-id.ts'
 import { Candidacy } from './candidacy.ts'
 import { Following } from './following.ts'
 import type { GroupOptions, HardState } from './group-options.ts'
-import { Leadership } from './leadership.ts'
+import { type LeaderRefusal, Leadership } from './leadership.ts'
 import type { Append, Entry, Held, Message, Mismatch, VoteReply, VoteRequest } from './messages.ts'
 import { allVoters, electorsOf, type Voters } from './quorum.ts'
 import type { Ready } from './ready.ts'
@@ -22,9 +22,6 @@ import {
 import { type Follower, isAboutToStand, mayFollow, type Role, type RoleName } from './role.ts'
 import { claimsOf, deservesVote } from './voting.ts'
 import { bytesOf, endOf } from './walk.ts'
-
-/** Why a leader does not do what an operator wants of it. */
-export type LeaderRefusal = 'not-leader' | 'unsettled' | 'changing-voters' | 'not-a-voter'
 
 const NOBODY: readonly ReplicaId[] = []
 
@@ -51,7 +48,7 @@ export class RaftGroup {
   readonly self: ReplicaId
   readonly #log: ReplicatedLog
   readonly #isGone: (voter: ReplicaId) => boolean
-  readonly #mayCommit: () => boolean
+  readonly #options: GroupOptions
   #hardState: HardState
   #isPersisted = true
   #role: Role
@@ -64,7 +61,7 @@ export class RaftGroup {
     this.self = options.self
     this.#log = options.log
     this.#isGone = options.isGone
-    this.#mayCommit = options.mayCommit
+    this.#options = options
     this.#hardState = options.hardState
     this.#commit = startPosition(options.log)
     this.#role = this.#follower(null)
@@ -107,6 +104,11 @@ export class RaftGroup {
 
   get startOffset(): number {
     return this.#log.startOffset
+  }
+
+  /** On a follower, the highest log start offset that its leader has sent. Otherwise -1. */
+  get leaderStartOffset(): number {
+    return this.#role.name === 'follower' ? this.#role.following.heardStart : -1
   }
 
   /** The replicas that this one sends its log, as a leader: the same list until they are others. */
@@ -211,8 +213,6 @@ export class RaftGroup {
         return
       case 'stand-now':
         if (message.term === this.term && this.#leadership === null && this.#mayStand()) this.#campaign()
-        return
-      case 'outdated':
         return
     }
   }
@@ -465,7 +465,7 @@ export class RaftGroup {
     leadership.feed()
     const held = leadership.heldByQuorum()
     const isMore = held !== null && held.term === this.term && comparePositions(held, this.#commit) > 0
-    if (isMore && this.#mayCommit()) {
+    if (isMore && this.#options.mayCommit()) {
       this.#commit = held
       if (this.#role.name === 'elected') this.#become({ name: 'leader', leadership })
     }
@@ -476,7 +476,7 @@ export class RaftGroup {
   /** The second half of a change of voters. A leader that is not among them hands over when that is committed. */
   #endChange(leadership: Leadership): void {
     const mark = leadership.endOfChange(this.#commit)
-    if (mark !== null) {
+    if (mark !== null && this.#options.mayEndChange?.() !== false) {
       this.#addMark(mark)
       return
     }

@@ -7,6 +7,9 @@ import { allVoters, quorumPosition, type Voters } from './quorum.ts'
 import { endPosition, isMarkCommitted, type ReplicatedLog } from './replicated-log.ts'
 import { agreementWith } from './walk.ts'
 
+/** The reason why a leadership transfer or a change of voters was rejected. */
+export type LeaderRefusal = 'not-leader' | 'unsettled' | 'changing-voters' | 'not-a-voter'
+
 /** The time for which a replica leads: how far each follower is, and what follows from that. It decides nothing else. */
 export class Leadership {
   readonly #self: ReplicaId

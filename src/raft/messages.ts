@@ -58,6 +58,11 @@ export interface Append extends Envelope {
   readonly commit: LogPosition
   /** Where the leader's log starts: what lies before may go, as far as it is committed. */
   readonly startOffset: number
+  /**
+   * Present if `previous` is below `endOffset`, up to which compaction has purged tombstones or transaction markers from
+   * the leader's log. `count` changes with every purge. The owner of the Raft group sets and checks this field.
+   */
+  readonly purged?: { readonly endOffset: number; readonly count: number }
 }
 
 /** A leader that has nothing to send says that it leads, and what is committed. */
@@ -72,6 +77,8 @@ export interface Heartbeat extends Envelope {
 export interface Held extends Envelope {
   readonly type: 'held'
   readonly position: LogPosition
+  /** The sender's durable log start offset. Default: 0. The owner of the Raft group sets and reads this field. */
+  readonly startOffset?: number
 }
 
 /** The sender has no such `previous`. Both may agree at `hint`, and do not behind it; null: it has no log at all. */

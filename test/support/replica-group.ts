@@ -40,6 +40,8 @@ export class ReplicaGroup {
   readonly replicas: TestReplica[] = []
   /** Messages on their way. */
   messages: Message[] = []
+  /** The replicas that asked to discard their logs, which this group never does. */
+  readonly rebuildRequests: ReplicaId[] = []
   /** Is told of each message. */
   sent: (message: Message) => void = () => {}
   /** The pace at which leaders send to followers that lag behind; null: there are no bounds. */
@@ -122,6 +124,10 @@ export class ReplicaGroup {
       logger,
       awaited: new Set(),
       damaged: () => {},
+      rebuild: async () => {
+        this.rebuildRequests.push(id)
+        return false
+      },
       tokensOf: async () => null,
     })
   }

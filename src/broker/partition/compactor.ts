@@ -140,6 +140,7 @@ export class Compactor {
     const { log, config, producers } = partition
     const { keyBytesMax, bytesPerSecondMax } = this.#settings()
     const bytesBefore = log.sizeBytes
+    const purgeEndMax = purgeEndMaxOf(partition)
     const startMs = this.#environment.monotonicMs()
     const nowMs = expiryMs(this.#environment)
     try {
@@ -148,6 +149,7 @@ export class Compactor {
         nowMs,
         // New delete horizons count from the present, even while the expiry time is held back.
         deleteRetentionMs: config.deleteRetentionMs + latestWallMs(this.#environment) - nowMs,
+        purgeEndMax,
         keyBytesMax,
         bytesPerSecondMax,
         isLastOfProducer: (buffer, position) => producers.isLastOfProducer(buffer, position),
@@ -160,6 +162,7 @@ export class Compactor {
         topic: partition.topic,
         partition: partition.index,
         ...result,
+        ...(purgeEndMax < candidate.endOffset ? { tombstonesKeptFrom: purgeEndMax } : {}),
         bytesBefore,
         bytesAfter: log.sizeBytes,
         elapsedMs: Math.round(elapsedMs),
@@ -184,6 +187,18 @@ export class Compactor {
     const { topic, index } = partition
     this.#logger.error('log compaction failed', { topic, partition: index, reason: failure.message })
   }
+}
+
+/**
+ * The offset from which a leader keeps expired tombstones and markers, so that connected followers can catch up without
+ * starting over. This saves work; PurgeGuard provides the safety. A follower that is offline holds nothing back.
+ */
+function purgeEndMaxOf({ log, replica: { consensus } }: Partition): number {
+  let limit = Number.POSITIVE_INFINITY
+  for (const follower of consensus.followers)
+    if (consensus.isReached(follower)) limit = Math.min(limit, consensus.matchOf(follower)?.offset ?? 0)
+  // Any purge restarts a copy that has not yet passed the purged offset.
+  return limit < log.batches.purgedEnd ? 0 : limit
 }
 
 function comesBefore(one: CompactionCandidate, other: CompactionCandidate): boolean {

@@ -1,21 +1,21 @@
 import { AssertionError, assert } from '../../base/assert.ts'
-import type { Environment } from '../../base/environment.ts'
 import { comparePositions, type LogPosition } from '../../base/log-position.ts'
 import type { Mark } from '../../base/marks.ts'
 import type { ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { batchBytes, batchLeaderEpoch, batchNextOffset } from '../../protocol/record-batch.ts'
 import type { LocalReplica } from '../../raft/beats/beat.ts'
-import { type LeaderRefusal, RaftGroup } from '../../raft/group.ts'
+import { RaftGroup } from '../../raft/group.ts'
 import type { HardState } from '../../raft/group-options.ts'
-import type { Append, Entry, Heartbeat, Held, Message } from '../../raft/messages.ts'
+import type { LeaderRefusal } from '../../raft/leadership.ts'
+import type { Entry, Held, Message } from '../../raft/messages.ts'
 import type { Voters } from '../../raft/quorum.ts'
 import type { LogChange } from '../../raft/replicated-log.ts'
 import type { RoleName } from '../../raft/role.ts'
-import type { Journal } from '../../storage/journal/journal.ts'
-import type { Log } from '../../storage/log/log.ts'
 import type { CopyPace } from './copy-pace.ts'
 import { FollowerFeed } from './follower-feed.ts'
+import { LogStartAgreement } from './log-start-agreement.ts'
+import { PurgeGuard, type PurgeGuardOptions, withPurgeState } from './purge-guard.ts'
 
 /** The way from the replicas of this broker to others, and what all of them have in common. */
 export interface ReplicaNetwork {
@@ -58,10 +58,8 @@ export const ALONE: ReplicaNetwork = {
   pace: null,
 }
 
-interface ConsensusOptions {
+interface ConsensusOptions extends PurgeGuardOptions {
   readonly self: ReplicaId
-  readonly log: Log
-  readonly journal: Journal
   readonly network: ReplicaNetwork
   /** Appends a batch of the leader's, which has its offsets and its term. */
   append(batch: Buffer): void
@@ -73,7 +71,6 @@ interface ConsensusOptions {
   startMoved(): void
   /** Is called when anything of the group may have changed: role, term, leader, voters, commit. */
   changed(): void
-  readonly environment: Environment
   /** The log could not be read for a follower. It is tried again. */
   readFailed(error: unknown): void
   /** Whether nobody waits for what a follower lacks. */
@@ -95,11 +92,11 @@ interface Borrowed {
 export class Consensus implements LocalReplica {
   readonly #options: ConsensusOptions
   readonly group: RaftGroup
+  readonly logStart: LogStartAgreement
   readonly #feed: FollowerFeed
+  readonly #purgeGuard: PurgeGuard
   #isCalling = false
   #borrowed: Borrowed[] = []
-  /** The offset that the start of the log is moving to. */
-  #startsAt = 0
 
   constructor(options: ConsensusOptions) {
     const { self, log } = options
@@ -110,8 +107,11 @@ export class Consensus implements LocalReplica {
       hardState: log.replica.hardState,
       log: log.replica,
       isGone: (voter) => options.network.isGone(this, voter),
-      mayCommit: () => options.network.mayCommit(this),
+      mayCommit: () => this.logStart.mayCommit() && options.network.mayCommit(this),
+      mayEndChange: () => this.logStart.mayEndChange(),
     })
+    this.logStart = new LogStartAgreement(log, this.group, () => options.startMoved())
+    this.#purgeGuard = new PurgeGuard(options, (mismatch) => options.network.send(this, mismatch))
   }
 
   get topicId(): Uuid {
@@ -218,9 +218,10 @@ export class Consensus implements LocalReplica {
       this.#options.contradicted(message.from, message.position.offset)
       return
     }
+    if (message.type === 'append' && message.term >= this.term && !this.#purgeGuard.admits(message)) return
+    if (message.type === 'held') this.logStart.received(message)
     this.call((group) => group.receive(message, isLeaderAlive))
     if (release !== null) this.#borrow(release)
-    if (message.type === 'append' || message.type === 'heartbeat') this.#startAt(message)
   }
 
   /**
@@ -245,23 +246,6 @@ export class Consensus implements LocalReplica {
     const { writtenEndOffset } = this.#options.log
     while (this.#borrowed.length > 0 && this.#borrowed[0]!.endOffset <= writtenEndOffset)
       this.#borrowed.shift()!.release()
-  }
-
-  /** The log starts where the leader's does, as soon as that is committed and written here. */
-  #startAt({ from, term, startOffset }: Append | Heartbeat): void {
-    const { log } = this.#options
-    const offset = Math.min(startOffset, log.highWatermark)
-    if (offset <= log.startOffset || offset <= this.#startsAt) return
-    if (term !== this.term || from !== this.leader || log.replica.isCutting) return
-    this.#startsAt = offset
-    log.advanceStartTo(offset).then(
-      () => this.#options.startMoved(),
-      (error: unknown) => {
-        // The next message asks for it again.
-        this.#startsAt = 0
-        if (error instanceof AssertionError) throw error
-      },
-    )
   }
 
   /** The log has moved: its end, or what of it is on stable storage. */
@@ -333,12 +317,21 @@ export class Consensus implements LocalReplica {
       for (const change of ready.changes) this.#change(change)
       if (ready.hardState !== null) this.#persist(ready.hardState)
       for (const message of ready.messages)
-        this.#options.network.send(this, message, this.#feed.lend(message))
+        this.#options.network.send(this, this.#withLogState(message), this.#feed.lend(message))
       if (ready.changes.length > 0) group.progressed()
     }
     this.#isCalling = false
+    const ack = this.logStart.takeUpdatedAck()
+    if (ack !== null) this.#options.network.send(this, ack)
+    this.logStart.adopt()
     this.#options.changed()
     this.#options.network.changed(this)
+  }
+
+  /** Adds the fields that describe what this replica has deleted from its log. */
+  #withLogState(message: Message): Message {
+    if (message.type === 'held') return this.logStart.withStart(message)
+    return message.type === 'append' ? withPurgeState(message, this.#options.log) : message
   }
 
   #persist(hardState: HardState): void {

@@ -27,11 +27,14 @@ class SharedRead {
   readonly next: LogPosition
   /** The term that is led while it is read. */
   readonly term: number
+  /** The log's purge count when the read started. */
+  readonly purgeCount: number
   entries: readonly Entry[] = []
   #memory: Buffer | null = null
   #userCount = 1
 
-  constructor(next: LogPosition, term: number) {
+  constructor(next: LogPosition, term: number, purgeCount: number) {
+    this.purgeCount = purgeCount
     this.next = next
     this.term = term
   }
@@ -111,7 +114,7 @@ export class FollowerFeed {
         read.followers.push(follower)
         continue
       }
-      const other = new SharedRead(next, group.term)
+      const other = new SharedRead(next, group.term, this.#log.batches.purgeCount)
       const entries = this.#entriesBehind(next, other.allocate)
       if (!(entries instanceof Promise)) {
         this.#sendEntries(group, follower, next, entries)
@@ -181,6 +184,8 @@ export class FollowerFeed {
     read.entries = entries
     this.#sending = read
     this.#call((group) => {
+      // Batches from before a purge must not be sent with the new purge count. They are read again.
+      if (read.purgeCount !== this.#log.batches.purgeCount) return
       for (const follower of read.followers) this.#sendEntries(group, follower, read.next, entries)
     })
     this.#sending = null

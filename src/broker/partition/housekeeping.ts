@@ -83,7 +83,10 @@ export class Housekeeping {
     const nowMs = Math.min(this.#clock.read(), expiryMs(this.#environment))
     await partition.producers.expire(nowMs, this.#producerExpirationMs(), turn)
     try {
-      const neededFrom = await this.#neededFrom(partition)
+      // Only a leader moves the log start offset. A follower deletes the segments below the start that it has adopted.
+      const neededFrom = partition.replica.isLed
+        ? await this.#neededFrom(partition)
+        : partition.log.startOffset
       const deleted = await partition.log.applyRetention(nowMs, neededFrom ?? undefined)
       if (deleted === 0) return
       this.deletedSegments += deleted

@@ -81,8 +81,14 @@ export class MachinePartition implements MachineLog {
     const { log } = this.#partition
     // What a machine before has appended may still be queued, and will be in the log: on a full disk, when there is room.
     await log.flushAll()
-    await log.forEachBatchFrom(log.startOffset, (buffer, position) => {
+    const { startOffset } = log
+    const { purgeCount } = log.batches
+    await log.forEachBatchFrom(startOffset, (buffer, position) => {
       each(buffer.subarray(position, position + batchBytes(buffer, position)))
     })
+    // The replay may have read a value and then missed the record that deletes it.
+    const hasChanged = log.startOffset !== startOffset || log.batches.purgeCount !== purgeCount
+    if (hasChanged && this.refusal() !== 'not-leader')
+      throw new LogLackError('records were deleted from the log while it was replayed')
   }
 }

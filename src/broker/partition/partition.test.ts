@@ -39,6 +39,7 @@ async function electedPartition(): Promise<{ partition: Partition; fileSystem: M
     logger: silentLogger,
     awaited: new Set(),
     damaged: () => {},
+    rebuild: async () => false,
     tokensOf: async () => null,
   })
   const { consensus } = partition.replica

@@ -98,6 +98,8 @@ export class Partition {
     awaited: Set<Replica>
     /** Is told of a file of the log that does not give what it should. */
     damaged: (path: string) => void
+    /** See PurgeGuardOptions.rebuild. */
+    rebuild: () => Promise<boolean>
     /** Is asked about locks in a topic with `fence.enable`. */
     tokensOf: TokensOf
   }) {
@@ -108,6 +110,13 @@ export class Partition {
     this.producers = options.producers
     this.replica = new Replica({
       ...options,
+      rebuild: () => {
+        options.logger.warn(
+          'the leader has purged tombstones or transaction markers that this replica lacks; replicating the log again',
+          { topic: this.topic, partition: this.index, endOffset: this.log.endOffset },
+        )
+        return options.rebuild()
+      },
       readFailed: (error) => this.#readFaults.tell(error),
       contradicted: (replica, endOffset) =>
         options.logger.error(
@@ -207,7 +216,8 @@ export class Partition {
     isolation: Isolation,
     atLeastOne: boolean,
   ): PartitionRead | Promise<PartitionRead> {
-    const end = this.replica.readEnd(isolation)
+    // A new leader serves no records until it has learned the log start offset from a majority.
+    const end = this.replica.consensus.role === 'elected' ? offset : this.replica.readEnd(isolation)
     if (offset < this.log.startOffset) return failedRead()
     if (offset > this.log.endOffset)
       return failedRead(this.replica.answersAsLeader ? undefined : ERROR_CODES.OFFSET_NOT_AVAILABLE)
@@ -333,7 +343,7 @@ export class Partition {
       errorCode: 0,
       highWatermark: this.replica.highWatermark,
       lastStableOffset: this.replica.lastStableOffset,
-      logStartOffset: this.log.startOffset,
+      logStartOffset: this.replica.reportedStartOffset,
       source,
       endOffset,
       abortedTransactions: aborted,

@@ -302,10 +302,7 @@ export class PartitionRegistry {
     }
   }
 
-  /**
-   * Deletes logs that are not needed here any more, which the process before did not come to. Resolves when their
-   * names are free. @throws StorageError
-   */
+  /** Deletes leftover logs of the previous process. Resolves when their names are free. @throws StorageError */
   async deleteLeft(isLeft: (log: Log) => boolean): Promise<void> {
     const left = [...this.#directory!.logs.values()].filter(isLeft)
     for (let from = 0; from < left.length; from += OPENED_AT_ONCE) {
@@ -399,6 +396,7 @@ export class PartitionRegistry {
       logger: this.#logger,
       awaited: this.#awaited,
       damaged: (path) => this.onDamage?.(partition, path),
+      rebuild: () => this.renew(partition),
       tokensOf: (lock) => this.tokensOf(lock),
       leadershipChanged: (isLeading) => {
         // Before it can be asked for nobody is told.
@@ -409,8 +407,8 @@ export class PartitionRegistry {
   }
 
   /**
-   * Drops the log of a follower, of which something is damaged that only its leader can bring back, and has it filled again as a log that
-   * was found damaged at a start. Resolves to whether that could be done now. @throws StorageError
+   * Discards a follower's log, which is corrupt or has missed purged tombstones, so that the leader replicates it again.
+   * Resolves to false if that is not possible now. @throws StorageError
    */
   async renew(partition: Partition): Promise<boolean> {
     const { index, log, replica, config } = partition
@@ -423,7 +421,7 @@ export class PartitionRegistry {
     // What comes from the leader is yet to be compacted, and the disk says so before any of it is there.
     if (log.cleanedEnd !== null) log.cleanedEnd = log.startOffset
     await this.#directory!.keepCleanedEnds()
-    if (!mayBeginAnew()) return false
+    if (!mayBeginAnew() || (log.cleanedEnd ?? 0) > log.startOffset) return false
     replica.resign()
     this.#network.end(consensus)
     log.onProgress = null

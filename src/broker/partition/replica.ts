@@ -11,6 +11,7 @@ import type { Log } from '../../storage/log/log.ts'
 import type { ProducerStates } from '../../storage/producers/producer-state.ts'
 import { Consensus, type ReplicaNetwork } from './consensus.ts'
 import { InSyncReplicas } from './in-sync-replicas.ts'
+import { LeaderLogStart, type StartScope } from './leader-log-start.ts'
 import { refuseQueued } from './queued-waiters.ts'
 import { UncommittedBytes } from './uncommitted-bytes.ts'
 import { FetchWatchers, type OffsetWaiter, OffsetWaiters } from './waiters.ts'
@@ -42,6 +43,7 @@ export class Replica {
   /** Producers that wait for more copies than a quorum. */
   readonly #copied = new OffsetWaiters()
   readonly #producersWaiting = [this.#written, this.#committed, this.#copied]
+  readonly #start: LeaderLogStart
   #copiesMin = 0
   readonly #watchers = { uncommitted: new FetchWatchers(), committed: new FetchWatchers() }
   readonly #commitListeners = new Set<() => void>()
@@ -72,6 +74,8 @@ export class Replica {
     readFailed: (error: unknown) => void
     /** A follower has committed records that the log here does not have. */
     contradicted: (follower: ReplicaId, endOffset: number) => void
+    /** See PurgeGuardOptions.rebuild. */
+    rebuild: () => Promise<boolean>
     /** Takes the replica when somebody begins to wait for it: from then on `expireWaiters` is to be called. */
     awaited: Set<Replica>
   }) {
@@ -88,12 +92,14 @@ export class Replica {
     this.consensus = new Consensus({
       ...options,
       append: (batch) => this.append(batch),
+      isEmpty: () => this.#log.sizeBytes === 0 && this.#producers.count === 0,
       wasCut: (offset) => this.#uncommitted.cutTo(offset),
       cutEnded: () => this.startMoved(),
       startMoved: () => this.startMoved(),
       mayWait: (follower) => this.#mayWait(follower),
       changed: () => this.#changed(),
     })
+    this.#start = new LeaderLogStart(this.#log, this)
     this.#log.onProgress = () => this.#progressed()
     // Followers are sent what is written while it is synced here.
     this.#log.isWrittenAwaited = () => this.#written.count > 0 || this.consensus.followers.length > 0
@@ -106,6 +112,11 @@ export class Replica {
 
   get highWatermark(): number {
     return this.#highWatermark
+  }
+
+  /** The log start offset to report to clients. See LeaderLogStart.reportedOffset. */
+  get reportedStartOffset(): number {
+    return this.#start.reportedOffset
   }
 
   get lastStableOffset(): number {
@@ -245,7 +256,7 @@ export class Replica {
 
   /** Answers those who have waited too long: REQUEST_TIMED_OUT (D12). Returns whether others still wait. */
   expireWaiters(nowMs: number): boolean {
-    let isAwaited = false
+    let isAwaited = this.#start.expire(nowMs)
     for (const waiters of this.#producersWaiting) {
       if (waiters.count > 0) waiters.expire(nowMs, ERROR_CODES.REQUEST_TIMED_OUT)
       isAwaited ||= waiters.count > 0
@@ -283,6 +294,15 @@ export class Replica {
   async deleteBefore(offset: number): Promise<void> {
     await this.#log.advanceStartTo(offset)
     this.startMoved()
+  }
+
+  /**
+   * Waits until the current log start offset is on the disks of a quorum, so that it survives any leader change, or on
+   * the disks of all connected in-sync replicas. Resolves to an error code.
+   */
+  whenStartReplicated(scope: StartScope, timeoutMs: number): Promise<number> {
+    this.#awaited.add(this)
+    return this.#start.whenReplicated(scope, this.#environment.monotonicMs() + timeoutMs)
   }
 
   /** The log starts later: what began before holds nobody back any more, and who waits for what is gone is told. */
@@ -324,6 +344,7 @@ export class Replica {
 
   #stop(errorCode: number): void {
     for (const waiters of this.#producersWaiting) waiters.fail(errorCode)
+    this.#start.fail(errorCode)
     this.wakeReaders()
     for (const listener of this.#commitListeners) listener()
   }
@@ -342,6 +363,7 @@ export class Replica {
   /** Something about the group has changed. Whoever has lost the leadership tells those who wait. */
   #changed(): void {
     const { commit, isLeading } = this.consensus
+    this.#start.update()
     // A follower may hear that something is committed before it is written here.
     const committedEnd = Math.min(commit.offset, this.#log.writtenEndOffset)
     if (committedEnd > this.#highWatermark) this.#commitTo(committedEnd)
@@ -360,6 +382,7 @@ export class Replica {
     const { isLed } = this
     if (isLed === this.#wasLed) return
     this.#wasLed = isLed
+    if (isLed) this.wakeReaders()
     this.#leadershipChanged(isLed)
   }
 

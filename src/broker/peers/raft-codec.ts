@@ -69,13 +69,15 @@ function ownFields(message: Message): readonly unknown[] {
     case 'vote-reply':
       return [message.isPreVote, message.isGranted, ...positionFields(message.position)]
     case 'append': {
-      const { previous, commit, startOffset, entries } = message
+      const { previous, commit, startOffset, entries, purged } = message
       const positions = [...positionFields(previous), ...positionFields(commit)]
-      return [...positions, startOffset, entries.map(entryFields)]
+      const purge = purged === undefined ? [] : [purged.endOffset, purged.count]
+      return [...positions, startOffset, entries.map(entryFields), ...purge]
     }
     case 'heartbeat':
       return [...positionFields(message.commit), message.startOffset]
     case 'held':
+      return [...positionFields(message.position), message.startOffset ?? 0]
     case 'reminder':
       return positionFields(message.position)
     case 'mismatch':
@@ -154,7 +156,10 @@ function messageIn(
     case 'held':
     case 'reminder': {
       const position = positionAt(fields, at)
-      return position === null ? null : { type, ...envelope, position }
+      if (position === null) return null
+      const startOffset = fields[at + 3]
+      const hasStart = type === 'held' && isWhole(startOffset, 1)
+      return hasStart ? { type, ...envelope, position, startOffset } : { type, ...envelope, position }
     }
     case 'mismatch': {
       const hint = positionAt(fields, at)
@@ -186,7 +191,10 @@ function appendIn(envelope: Envelope, fields: readonly unknown[], bytes: Buffer)
     if (entry.type === 'batches') position += entry.bytes.length
   }
   if (position !== bytes.length) return null
-  return { type: 'append', ...envelope, previous, entries, commit, startOffset }
+  const append = { type: 'append' as const, ...envelope, previous, entries, commit, startOffset }
+  if (fields.length <= OWN_FIELDS_AT + 8) return append
+  const [endOffset, count] = fields.slice(OWN_FIELDS_AT + 8)
+  return isWhole(endOffset, 0) && isWhole(count, 0) ? { ...append, purged: { endOffset, count } } : null
 }
 
 function entryIn(said: unknown, bytes: Buffer, position: number): Entry | null {

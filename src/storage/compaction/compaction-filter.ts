@@ -51,6 +51,8 @@ interface CompactionRules {
   readonly keysEnd: number
   readonly nowMs: number
   readonly deleteRetentionMs: number
+  /** Batches that end after this offset keep their tombstones and markers, even past the delete horizon. */
+  readonly purgeEndMax: number
   readonly transactions: CompactionTransactions
   /** Whether the producer's state is read off this batch: then it stays, emptied if need be. */
   isLastOfProducer(buffer: Buffer, position: number): boolean
@@ -68,6 +70,8 @@ export class CompactionFilter {
   outputBytes = 0
   /** Offsets of the markers that are gone. */
   readonly droppedMarkers: number[] = []
+  /** The offset after the last tombstone or marker that was purged since `begin`, or 0. */
+  purgedEnd = 0
   /** Whether any batch came out other than it went in. */
   isChanged = false
   /** Records that are to be packed with gzip before their batch can be added again. */
@@ -105,6 +109,7 @@ export class CompactionFilter {
   begin(): void {
     this.outputBytes = 0
     this.isChanged = false
+    this.purgedEnd = 0
     this.#isWithin = false
     this.droppedMarkers.length = 0
   }
@@ -120,13 +125,14 @@ export class CompactionFilter {
     const isControl = batchIsControl(buffer, position)
     const endsNothing = isControl && transactions.passMarker(buffer, position)
     const isOver = isControl
-      ? endsNothing && isPastHorizon(buffer, position, nowMs)
+      ? endsNothing && this.#mayPurge(buffer, position)
       : transactions.isAborted(buffer, position)
     const staysEmpty = isKept || this.#isLastOfProducer(buffer, position)
     const selection = isOver ? 'some' : this.#select(buffer, position, isControl, plain)
     if (selection === 'unfinished') return TO_BE_CONTINUED
     if (selection === 'all') return this.#copy(buffer, position)
     if (isOver) this.#keptCount = 0
+    if (isOver && isControl) this.purgedEnd = batchLastOffset(buffer, position) + 1
     if (this.#keptCount === 0) {
       if (isControl) this.droppedMarkers.push(batchLastOffset(buffer, position))
       this.isChanged = true
@@ -139,6 +145,11 @@ export class CompactionFilter {
     return this.#writeThinned(buffer, position, needsHorizon ? nowMs + deleteRetentionMs : null)
   }
 
+  #mayPurge(buffer: Buffer, position: number): boolean {
+    const { nowMs, purgeEndMax } = this.#rules
+    return isPastHorizon(buffer, position, nowMs) && batchLastOffset(buffer, position) < purgeEndMax
+  }
+
   #isLastOfProducer(buffer: Buffer, position: number): boolean {
     return batchProducerId(buffer, position) >= 0 && this.#rules.isLastOfProducer(buffer, position)
   }
@@ -146,7 +157,7 @@ export class CompactionFilter {
   /** Finds the records that stay: all where what is in it can't be believed. Unfinished: the rest is to be looked at later. */
   #select(buffer: Buffer, position: number, isControl: boolean, plain: Buffer | null): Selection {
     const cursor = this.#cursor
-    const keepsTombstones = !isPastHorizon(buffer, position, this.#rules.nowMs)
+    const keepsTombstones = !this.#mayPurge(buffer, position)
     const [readable, at] = plain === null ? [buffer, position] : [plain, 0]
     if (this.#isWithin) cursor.moved(readable, at)
     else {
@@ -178,7 +189,10 @@ export class CompactionFilter {
     const { keys, keysEnd } = this.#rules
     if (cursor.offset >= keysEnd) return true
     if (cursor.keyLength < 0) return false
-    if (cursor.valueLength < 0 && !keepsTombstones) return false
+    if (cursor.valueLength < 0 && !keepsTombstones) {
+      this.purgedEnd = cursor.offset + 1
+      return false
+    }
     return cursor.offset >= keys.offsetOf(cursor.bytes, cursor.keyPosition, cursor.keyLength)
   }
 

@@ -58,6 +58,8 @@ export interface CompactionRun {
   readonly endOffset: number
   readonly nowMs: number
   readonly deleteRetentionMs: number
+  /** Tombstones and transaction markers from this offset on are kept. Default: no limit. */
+  readonly purgeEndMax?: number
   /** Memory of the table of keys: where it does not hold all keys, there is more than one pass. */
   readonly keyBytesMax: number
   /** Bytes a second that are read and written at most. */
@@ -100,6 +102,7 @@ export class LogCompaction {
   #readBytes = 0
   #writtenBytes = 0
   #startedMs = 0
+  #cutCount = 0
 
   constructor(log: Log) {
     const { context, segments, aborted, run } = log.batches
@@ -169,6 +172,7 @@ export class LogCompaction {
     this.#readBytes = 0
     this.#writtenBytes = 0
     this.#startedMs = this.#nowMs()
+    this.#cutCount = this.#log.batches.cutCount
     let passes = 0
     let isComplete = false
     try {
@@ -196,10 +200,12 @@ export class LogCompaction {
       keysEnd,
       nowMs,
       deleteRetentionMs,
+      purgeEndMax: run.purgeEndMax ?? Number.POSITIVE_INFINITY,
       transactions,
       isLastOfProducer: run.isLastOfProducer,
     })
     for (const group of this.#groups(keysEnd)) await this.#compactGroup(run, filter, group)
+    if (this.#wasTruncated(run)) throw new CompactionStopped()
     this.#log.cleanedEnd = keysEnd
     await run.cleanedEndMoved()
   }
@@ -324,6 +330,8 @@ export class LogCompaction {
       }
       if (!filter.isChanged && group.length === 1) return
       await this.#changing(() => file.sync(), path)
+      const { batches } = this.#log
+      if (filter.purgedEnd > 0) await this.#context.journal.durable(batches.raisePurgedEnd(filter.purgedEnd))
       this.#checkStopped(run)
       fresh.file.takeOver(file)
       isTaken = await this.#segments.compact({
@@ -334,6 +342,9 @@ export class LogCompaction {
           // Readers would get from it what was aborted, and no word of that any more.
           this.#run.dropUpTo(fresh.endOffset)
           return this.#aborted.merge(fresh.baseOffset, fresh.endOffset, filter.droppedMarkers)
+        },
+        swapped: () => {
+          if (filter.purgedEnd > 0) batches.purgeCount++
         },
         isStopped: () => run.isStopped(),
       })
@@ -454,7 +465,14 @@ export class LogCompaction {
   }
 
   #checkStopped(run: CompactionRun): void {
-    if (run.isStopped() || this.#log.refusal() !== null) throw new CompactionStopped()
+    if (run.isStopped() || this.#log.refusal() !== null || this.#wasTruncated(run))
+      throw new CompactionStopped()
+  }
+
+  /** A log that was truncated or discarded may be filled again with records that this run has not seen. */
+  #wasTruncated({ endOffset }: CompactionRun): boolean {
+    const { cutCount, isCutting } = this.#log.batches
+    return cutCount !== this.#cutCount || isCutting || endOffset > this.#segments.active.baseOffset
   }
 
   #nowMs(): number {

@@ -29,6 +29,8 @@ export interface JournalGroup {
   cutOffset: number | null
   /** Whether there may be batches without records: they stand for what compaction has left out elsewhere. */
   hasGaps: boolean
+  /** Compaction, here or on the source of this copy, may have purged tombstones or transaction markers below this offset. */
+  purgedEnd: number
   /** The claim of this replica: the log position that it has said, or may have said, that it holds durably. null: nothing. */
   claim: LogPosition | null
   /** Offset from which on a start has found records broken or missing; null: of no damage is known. */
@@ -85,6 +87,7 @@ export type JournalRecord =
   /** The log starts at `startOffset`, and its files are what the journal says. */
   | { readonly type: 'log-start'; readonly ref: number; readonly startOffset: number }
   | { readonly type: 'gaps'; readonly ref: number }
+  | { readonly type: 'purged'; readonly ref: number; readonly endOffset: number }
   | { readonly type: 'claim'; readonly ref: number; readonly position: LogPosition }
   /** Records from an offset on are broken or missing, which `claim` says are owed; or (null) they have been brought back. */
   | {
@@ -117,6 +120,7 @@ const TYPES = [
   'mark',
   'damage',
   'gaps',
+  'purged',
 ] as const
 
 /** The MessagePack encoder of all bodies, in the journal and in its snapshots. */
@@ -183,6 +187,8 @@ function bodyOf(record: JournalRecord): unknown[] {
       return [record.from, record.claim.term, record.claim.minor, record.claim.offset]
     case 'log-start':
       return [record.startOffset]
+    case 'purged':
+      return [record.endOffset]
     case 'claim':
       return [record.position.term, record.position.minor, record.position.offset]
     case 'gaps':
@@ -268,6 +274,8 @@ function recordOf(type: JournalRecord['type'], ref: number, body: unknown[]): Jo
     }
     case 'log-start':
       return { type, ref, startOffset: numbers[0]! }
+    case 'purged':
+      return { type, ref, endOffset: numbers[0]! }
     case 'claim':
       return { type, ref, position: positionOf([numbers[0]!, numbers[1]!, numbers[2]!]) }
     case 'gaps':
@@ -296,6 +304,7 @@ export function applyRecord(groups: Map<number, JournalGroup>, record: JournalRe
       isResetting: false,
       cutOffset: null,
       hasGaps: false,
+      purgedEnd: 0,
       claim: null,
       damagedFrom: null,
     }
@@ -320,6 +329,7 @@ function applyToGroup(groups: Map<number, JournalGroup>, group: JournalGroup, re
       group.marks.truncateTo(record.keep)
       for (const mark of record.append) group.marks.append(mark)
       if (record.cutsBatches) group.cutOffset = record.keep.offset
+      group.purgedEnd = Math.min(group.purgedEnd, record.keep.offset)
       // What conflicts was never committed: it may be forgotten.
       if (!record.keepsClaim && group.claim !== null && comparePositions(record.keep, group.claim) < 0)
         group.claim = record.keep
@@ -329,6 +339,7 @@ function applyToGroup(groups: Map<number, JournalGroup>, group: JournalGroup, re
       group.marks.restart(record.mark)
       group.startOffset = record.startOffset
       group.isResetting = true
+      group.purgedEnd = 0
       group.cutOffset = null
       group.damagedFrom = null
       if (!record.keepsClaim) group.claim = null
@@ -342,6 +353,9 @@ function applyToGroup(groups: Map<number, JournalGroup>, group: JournalGroup, re
       return
     case 'gaps':
       group.hasGaps = true
+      return
+    case 'purged':
+      group.purgedEnd = record.endOffset
       return
     case 'claim':
       claim(group, record.position)

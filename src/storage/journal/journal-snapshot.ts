@@ -118,6 +118,7 @@ function rowOf(group: JournalGroup): unknown[] {
     group.damagedFrom,
     group.cutOffset,
     group.hasGaps,
+    group.purgedEnd,
   ]
 }
 
@@ -154,6 +155,7 @@ export function decodeSnapshot(bytes: Buffer): JournalSnapshot | null {
       damagedFrom: (row[11] as number | null | undefined) ?? null,
       cutOffset: (row[12] as number | null | undefined) ?? null,
       hasGaps: row[13] === true,
+      purgedEnd: (row[14] as number | undefined) ?? 0,
     })
   }
   return { lsn: readInt64(bytes, 4), nextRef: readInt32(bytes, 20) >>> 0, groups }

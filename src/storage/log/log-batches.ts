@@ -34,6 +34,8 @@ export class LogBatches {
   cleanedEnd: number | null
   /** The end of the furthest compaction that was begun since the start. */
   compactingTo = 0
+  /** The number of segment swaps since startup that purged tombstones or transaction markers. */
+  purgeCount = 0
   readonly #onProgress: () => void
   #endOffset: number
   #isCutting = false
@@ -147,6 +149,18 @@ export class LogBatches {
     const { journal } = this.context
     this.cleanedEnd ??= this.startOffset
     return this.group.hasGaps ? journal.lastLsn : journal.append({ type: 'gaps', ref: this.group.ref })
+  }
+
+  /** See JournalGroup.purgedEnd. */
+  get purgedEnd(): number {
+    return this.group.purgedEnd
+  }
+
+  /** Raises `purgedEnd`. Returns the LSN that must be durable before the log lacks a tombstone or marker below `offset`. */
+  raisePurgedEnd(offset: number): number {
+    const { journal } = this.context
+    if (offset <= this.purgedEnd) return journal.lastLsn
+    return journal.append({ type: 'purged', ref: this.group.ref, endOffset: offset })
   }
 
   /** Puts a batch at the end, and returns the segment that it is in. */

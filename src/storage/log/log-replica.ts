@@ -27,6 +27,7 @@ export class LogReplica {
   /** Whether the damage lies among the records, somewhere: the state that follows from them is not known. */
   #isStateLost = false
   #isYielding = false
+  #durableStartOffset: number
   /** See `stickAt`; null: there was nothing like that. */
   #stuckAt: number | null = null
 
@@ -47,6 +48,7 @@ export class LogReplica {
     this.#group = group
     this.#batches = batches
     this.#damage = damage
+    this.#durableStartOffset = group.startOffset
     this.#onProgress = options.onProgress
     this.#restore = options.restore
     this.#marks = new LogMarks(journal, group, () => this.progressed())
@@ -90,6 +92,11 @@ export class LogReplica {
 
   get startOffset(): number {
     return this.#group.startOffset
+  }
+
+  /** The log start offset that a crash cannot undo. */
+  get durableStartOffset(): number {
+    return this.#durableStartOffset
   }
 
   /** Next offset to be given; counts what is queued. */
@@ -272,13 +279,17 @@ export class LogReplica {
     this.#isStateLost = false
     if (this.#stuckAt !== null && this.#stuckAt >= this.endOffset) this.#stuckAt = null
     await this.#journal.durable(this.#journal.append({ type: 'log-start', ref, startOffset }))
+    this.#durableStartOffset = startOffset
     await this.#restore()
   }
 
   /** Moves the start of the log up to `offset`, if it lies before. Resolves when no crash takes it back below that. */
-  moveStart(offset: number): Promise<void> {
+  async moveStart(offset: number): Promise<void> {
     assert(!this.#batches.isCutting, 'the log start offset must not change during truncation')
-    return this.#marks.moveStart(offset)
+    await this.#marks.moveStart(offset)
+    if (offset <= this.#durableStartOffset) return
+    this.#durableStartOffset = offset
+    this.#onProgress()
   }
 
   /** Updates the claim when the batches say that they are further, or were cut. */

@@ -18,6 +18,8 @@ interface SegmentSwap {
   readonly deleteDelayMs: number
   /** Runs when nothing can come in between any more, and may lack room: nothing has changed then. */
   before(): Promise<void>
+  /** Called in the same turn in which readers start to see the new segment. */
+  swapped?(): void
   /** The broker stops: what lacks room is left to the next start. */
   isStopped(): boolean
 }
@@ -137,6 +139,7 @@ export class LogSegments {
         await swap.before()
         await decideSwap(this.#context.fileSystem, this.#directory, fresh.baseOffset)
         this.list.splice(at, old.length, fresh)
+        swap.swapped?.()
         await this.#goThrough(swap)
       } catch (error) {
         if (!isLack(error)) health.fail(asStorageError(error, fresh.path))

@@ -15,12 +15,14 @@ type AnsweredPartition = ResponseOf<'DeleteRecords'>['topics'][number]['partitio
 /** Stands for everything that is there. */
 const HIGH_WATERMARK = -1
 const NO_WATERMARK = -1
+/** The maximum wait for in-sync followers beyond the quorum. They serve consumers too (KIP-392). */
+const FOLLOWER_WAIT_MS = 500
 
 /**
  * DeleteRecords: moves log start offsets up (H1); what lies before is gone for readers when it is answered, and its
  * segments go after that. Every partition that was asked about is named (C14); one that was asked about twice gets its
  * last offset. What was appended before the question counts: it is waited for, and REQUEST_TIMED_OUT where that takes too
- * long.
+ * long. Success means that a quorum has persisted the new start (ADR 37).
  */
 export function deleteRecordsHandler(
   registry: PartitionRegistry,
@@ -83,7 +85,15 @@ async function deleteBefore(
   } catch {
     return refused(partitionIndex, ERROR_CODES.KAFKA_STORAGE_ERROR)
   }
-  return { partitionIndex, lowWatermark: partition.log.startOffset, errorCode: 0 }
+  const { replica, log } = partition
+  const lowWatermark = log.startOffset
+  // Sends the heartbeat that carries the new start now, instead of at the next interval.
+  void replica.confirmLeadership()
+  const [errorCode] = await Promise.all([
+    replica.whenStartReplicated('quorum', timeoutMs),
+    replica.whenStartReplicated('in-sync', FOLLOWER_WAIT_MS),
+  ])
+  return errorCode === 0 ? { partitionIndex, lowWatermark, errorCode } : refused(partitionIndex, errorCode)
 }
 
 function refused(partitionIndex: number, errorCode: number): AnsweredPartition {

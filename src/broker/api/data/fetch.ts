@@ -321,7 +321,7 @@ class PendingFetch {
     response.preferredReadReplica = preferred
     response.highWatermark = replica.highWatermark
     response.lastStableOffset = replica.lastStableOffset
-    response.logStartOffset = log.startOffset
+    response.logStartOffset = replica.reportedStartOffset
     return true
   }
 
@@ -340,7 +340,7 @@ class PendingFetch {
     response.divergingEpoch = { epoch, endOffset }
     response.highWatermark = partition.replica.highWatermark
     response.lastStableOffset = partition.replica.lastStableOffset
-    response.logStartOffset = partition.log.startOffset
+    response.logStartOffset = partition.replica.reportedStartOffset
     return true
   }
 

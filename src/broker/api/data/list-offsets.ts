@@ -43,6 +43,7 @@ const TIMEOUT_MS = 10_000
  * - A new leader does not tell the end before it has committed something itself (E14).
  * - It is asked whether this broker still leads, so that no end is told that is behind what others have told.
  * - With replica ID -2, any replica responds at once from its own log, including records that are not committed.
+ * - The earliest offset is returned only when a quorum has persisted it, so it never decreases.
  * - There is no remote storage: what asks for it finds nothing, as on a topic without it.
  *
  * Versions:
@@ -58,10 +59,12 @@ export function listOffsetsHandler(
   return async (request, context) => {
     const { apiVersion } = context
     const timeoutMs = apiVersion >= TIMEOUT_SINCE ? waitMs(request.timeoutMs) : TIMEOUT_MS
-    const readToEnd =
-      request.replicaId === DEBUGGING_REPLICA_ID ? [] : [...partitionsReadToEnd(registry, request)]
+    const isDebugging = request.replicaId === DEBUGGING_REPLICA_ID
+    const readToEnd = isDebugging ? [] : [...ledPartitions(registry, request, dependsOnEnd)]
+    const readAtStart = isDebugging ? [] : [...ledPartitions(registry, request, isStart)]
     const unknown = await whenCommitted(readToEnd, timeoutMs)
-    const deposed = await deposedOf(readToEnd)
+    const deposed = await deposedOf([...readToEnd, ...readAtStart])
+    const unknownStarts = await unknownStartsOf(readAtStart, timeoutMs)
     const turn = new Turn(environment)
     const topics: ResponseOf<'ListOffsets'>['topics'] = []
     for (const topic of request.topics) {
@@ -83,6 +86,8 @@ export function listOffsetsHandler(
         else if (partition === undefined)
           answered.errorCode = registry.absence(topic.name, asked.partitionIndex)
         else if (deposed.has(partition)) answered.errorCode = ERROR_CODES.NOT_LEADER_OR_FOLLOWER
+        else if (isStart(asked.timestamp) && unknownStarts.has(partition))
+          answered.errorCode = unknownStarts.get(partition)!
         else await answer(partition, asked, request, unknown, answered)
         if (answered.errorCode === ERROR_CODES.OFFSET_NOT_AVAILABLE && apiVersion < NOT_AVAILABLE_SINCE)
           answered.errorCode = ERROR_CODES.LEADER_NOT_AVAILABLE
@@ -95,12 +100,16 @@ export function listOffsetsHandler(
   }
 }
 
-/** The partitions led here in which what is asked for may lie behind all that is committed now. */
-function* partitionsReadToEnd(registry: PartitionRegistry, { topics }: Request): Iterable<Partition> {
+/** The partitions that this broker leads and for which the request has a timestamp that `matches`. */
+function* ledPartitions(
+  registry: PartitionRegistry,
+  { topics }: Request,
+  matches: (timestamp: number) => boolean,
+): Iterable<Partition> {
   for (const { name, partitions } of topics)
     for (const { partitionIndex, timestamp } of partitions) {
       const partition = registry.get(name, partitionIndex)
-      if (partition?.replica.answersAsLeader && dependsOnEnd(timestamp)) yield partition
+      if (partition?.replica.answersAsLeader && matches(timestamp)) yield partition
     }
 }
 
@@ -125,6 +134,23 @@ async function deposedOf(partitions: readonly Partition[]): Promise<ReadonlySet<
   if (asking.length === 0) return NONE
   await Promise.all(asking)
   return deposed
+}
+
+/** Waits until a leader change cannot undo the log start offsets. Resolves to the error codes of those that failed. */
+async function unknownStartsOf(
+  partitions: readonly Partition[],
+  timeoutMs: number,
+): Promise<ReadonlyMap<Partition, number>> {
+  const codes = await Promise.all(
+    partitions.map(({ replica }) => replica.whenStartReplicated('quorum', timeoutMs)),
+  )
+  return new Map(
+    partitions.flatMap((partition, index) => (codes[index] === 0 ? [] : [[partition, codes[index]!]])),
+  )
+}
+
+function isStart(timestamp: number): boolean {
+  return timestamp === EARLIEST || timestamp === EARLIEST_LOCAL
 }
 
 function dependsOnEnd(timestamp: number): boolean {
@@ -158,8 +184,9 @@ async function answer(
       return
     case EARLIEST:
     case EARLIEST_LOCAL:
-      answered.offset = log.startOffset
+      answered.offset = partition.replica.reportedStartOffset
       answered.leaderEpoch = log.marks.termAt(log.startOffset)
+      if (answered.offset < 0) answered.errorCode = ERROR_CODES.OFFSET_NOT_AVAILABLE
       return
     case LATEST_TIERED:
     case EARLIEST_PENDING_UPLOAD:

@@ -66,7 +66,7 @@ export class PartitionWrite implements OffsetWaiter {
     const { partition } = this
     const { acknowledgement, timeoutMs } = this.#answer
     const appended = partition.append(this.batch, acknowledgement, this.judged, this.admission)
-    response.logStartOffset = partition.log.startOffset
+    response.logStartOffset = partition.replica.reportedStartOffset
     if (!('endOffset' in appended)) {
       if (appended.answered !== undefined) return appended.answered
       const isGap = appended.errorCode === ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER

@@ -1,0 +1,107 @@
+import { AssertionError } from '../../base/assert.ts'
+import type { ReplicaId } from '../../base/replica-id.ts'
+import type { RaftGroup } from '../../raft/group.ts'
+import type { Held } from '../../raft/messages.ts'
+import { quorumPosition } from '../../raft/quorum.ts'
+import type { Log } from '../../storage/log/log.ts'
+
+/**
+ * Replicates the log start offset of one partition (ADR 37). Only a leader chooses a new start, and only at a committed
+ * offset, so any replica can adopt any start that it learns. Followers persist the leader's start and report it in every
+ * acknowledgement. A start that a majority has persisted is permanent: a new leader needs acknowledgements from a
+ * majority to commit its term, and it adopts the highest reported start before it serves anything.
+ */
+export class LogStartAgreement {
+  readonly #log: Log
+  readonly #group: RaftGroup
+  readonly #onMoved: () => void
+  /** The durable start of each follower, as reported in `#reportedTerm`. */
+  #reported: Map<ReplicaId, number> | null = null
+  #reportedTerm = -1
+  /** The highest start that any follower has reported. */
+  #reportedMax = 0
+  /** The target of the move that is in progress, or 0. */
+  #movingTo = 0
+  #lastAck: Held | null = null
+
+  /** `onMoved` is called when the local log has adopted the start of another replica. */
+  constructor(log: Log, group: RaftGroup, onMoved: () => void) {
+    this.#log = log
+    this.#group = group
+    this.#onMoved = onMoved
+  }
+
+  /** On a leader, the highest start that a quorum has persisted. */
+  get agreedOffset(): number {
+    const positionOf = (voter: ReplicaId) => ({ term: 0, minor: 0, offset: this.durableOffsetOf(voter) })
+    return quorumPosition(this.#group.voters, positionOf)?.offset ?? 0
+  }
+
+  /** On a leader, the start that a replica is known to have persisted. */
+  durableOffsetOf(replica: ReplicaId): number {
+    if (replica === this.#group.self) return this.#log.replica.durableStartOffset
+    return this.#reportedTerm === this.#group.term ? (this.#reported?.get(replica) ?? 0) : 0
+  }
+
+  /** Records the start in a follower's acknowledgement. Must be called before the Raft group receives the message. */
+  received({ from, term, position, startOffset = 0 }: Held): void {
+    const group = this.#group
+    if (startOffset === 0 || term !== group.term || !group.followers.includes(from)) return
+    if (this.#reported === null || this.#reportedTerm !== term) this.#reported = new Map()
+    this.#reportedTerm = term
+    const offset = Math.min(startOffset, position.offset)
+    if (offset > this.durableOffsetOf(from)) this.#reported.set(from, offset)
+    this.#reportedMax = Math.max(this.#reportedMax, offset)
+  }
+
+  /** Adds the durable start to an outgoing acknowledgement. */
+  withStart(ack: Held): Held {
+    const startOffset = this.#log.replica.durableStartOffset
+    this.#lastAck = startOffset === 0 ? ack : { ...ack, startOffset }
+    return this.#lastAck
+  }
+
+  /** The last acknowledgement with the new start, if the durable start has moved since it was sent. Otherwise null. */
+  takeUpdatedAck(): Held | null {
+    const ack = this.#lastAck
+    if (ack === null || ack.term !== this.#group.term) return null
+    const start = this.#log.replica.durableStartOffset
+    return start > (ack.startOffset ?? 0) && start <= ack.position.offset ? this.withStart(ack) : null
+  }
+
+  /** Whether a leader may advance its commit position. A new leader must be able to adopt the start in the same turn. */
+  mayCommit(): boolean {
+    if (this.#group.role !== 'elected' || this.#reportedMax <= this.#log.durableEndOffset) return true
+    this.#log.flushTo(this.#reportedMax).catch(rethrowAssertion)
+    return false
+  }
+
+  /** Whether the new voters may take over from the old ones: a majority of them must have the start first. */
+  mayEndChange(): boolean {
+    return this.agreedOffset >= Math.max(this.#log.startOffset, this.#reportedMax)
+  }
+
+  /** Moves the local start to the highest known start, as far as the local log is committed and written. */
+  adopt(): void {
+    const log = this.#log
+    const wanted = Math.max(this.#reportedMax, this.#group.leaderStartOffset)
+    if (wanted <= log.startOffset) return
+    const offset = Math.min(wanted, this.#group.commit.offset, log.writtenEndOffset)
+    if (offset <= Math.max(log.startOffset, this.#movingTo) || log.replica.isCutting) return
+    if (log.damage !== null || log.refusal() === 'closed' || log.refusal() === 'failed') return
+    this.#movingTo = offset
+    // The replica raises the high watermark only afterwards, because that wakes readers.
+    log.highWatermark = Math.max(log.highWatermark, offset)
+    void log
+      .advanceStartTo(offset)
+      .then(this.#onMoved, rethrowAssertion)
+      .finally(() => {
+        if (this.#movingTo === offset) this.#movingTo = 0
+      })
+  }
+}
+
+/** Storage errors are reported by the log, and the next call into the Raft group retries the operation. */
+function rethrowAssertion(error: unknown): void {
+  if (error instanceof AssertionError) throw error
+}
