@@ -49,7 +49,7 @@ describe('a restored cluster', () => {
     await copy.stop()
   })
 
-  it('knows producers, and transactions that were given up or are open', async () => {
+  it('keeps producers and aborted transactions, and aborts open ones', async () => {
     const broker = await MemoryBroker.start()
     const wire = await broker.connect()
     await broker.createTopic(wire, 'orders')
@@ -68,21 +68,12 @@ describe('a restored cluster', () => {
 
     const copy = await MemoryBroker.start({}, { fileSystem: await backups.restore() })
     const reader = await copy.connect()
-    const committed = await fetchOne(reader, 'orders', { fetchOffset: 0 }, { isolationLevel: 1 })
-    expect(committed.abortedTransactions).toHaveLength(1)
-    expect({ stable: committed.lastStableOffset, all: committed.highWatermark }).toEqual({
-      stable: 2,
-      all: 3,
-    })
-    // Its next life ends what was open.
     const next = new TransactionalClient(reader, 'writer')
-    await expect.poll(async () => (await next.init()).error, { timeout: 10_000 }).toBe('NONE')
-    expect(next.producerId).toBe(writer.producerId)
-    await expect
-      .poll(async () => (await offsetAt(reader, 'orders', -1, { isolationLevel: 1 })).offset, {
-        timeout: 10_000,
-      })
-      .toBe(4)
+    await next.settled()
+    const committed = await fetchOne(reader, 'orders', { fetchOffset: 0 }, { isolationLevel: 1 })
+    expect(committed.abortedTransactions).toHaveLength(2)
+    expect(committed).toMatchObject({ lastStableOffset: 4, highWatermark: 4 })
+    expect(await next.init()).toMatchObject({ error: 'NONE', producerId: writer.producerId })
     await copy.stop()
   })
 

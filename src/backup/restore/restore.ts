@@ -3,7 +3,7 @@ import type { Logger } from '../../base/logger.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../base/replica-id.ts'
 import { Turn } from '../../base/turn.ts'
 import { uuidFromString } from '../../base/uuid.ts'
-import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
+import { METADATA_TOPIC, TRANSACTION_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { MetadataState } from '../../broker/metadata/metadata-image.ts'
 import { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { topicConfigOf } from '../../broker/options/topic-config.ts'
@@ -25,6 +25,7 @@ import { PackReader } from '../repository/pack-reader.ts'
 import { keyOf, LiveExtents } from '../repository/pack-upkeep.ts'
 import { type ObjectStore, StoreError } from '../store/object-store.ts'
 import { impatientDisk, isForLackOfRoom } from './impatient-disk.ts'
+import { OpenTransactions } from './open-transactions.ts'
 import { RestoredLog } from './restored-log.ts'
 import { applyBatch, newMetadata } from './restored-metadata.ts'
 import { wholeBatches } from './whole-batches.ts'
@@ -166,6 +167,7 @@ class Restore {
   readonly #hooks: ReadonlyMap<string, LogHooks>
   readonly #self: ReplicaId
   readonly #logs = new Map<string, RestoredLog>()
+  readonly #transactions = new Map<RestoredLog, OpenTransactions>()
   #byteLength = 0
   /** Logs with bytes that may not be written yet, and how many. */
   #unwritten = new Set<RestoredLog>()
@@ -192,6 +194,8 @@ class Restore {
     await inParallel(wanted, turn, async (partition) => void (await this.#make(partition)))
     await this.#fill(new LiveExtents(wanted))
     await inParallel([...this.#logs.values()], turn, (restored) => restored.end())
+    for (const [{ log }, open] of this.#transactions)
+      await this.#appendNew(log, open.aborts(environment.wallMs()))
     await this.#writeMetadata(backup.partitions.find(({ topic }) => topic === METADATA_TOPIC)!)
     return {
       clusterId: this.#directory.clusterId,
@@ -220,6 +224,7 @@ class Restore {
       this.#self,
     )
     this.#logs.set(keyOf(backed), restored)
+    if (topic === TRANSACTION_TOPIC) this.#transactions.set(restored, new OpenTransactions())
     return restored
   }
 
@@ -233,7 +238,7 @@ class Restore {
         const restored = this.#logs.get(keyOf(extent))!
         for await (const batch of wholeBatches(reader.read(extent))) {
           await this.#taking(restored.log)
-          await restored.append(batch)
+          if (await restored.append(batch)) this.#transactions.get(restored)?.apply(batch)
           this.#byteLength += batch.length
           this.#unwrittenBytes += batch.length
           this.#unwritten.add(restored)
@@ -260,9 +265,14 @@ class Restore {
   async #writeMetadata(backed: BackedPartition): Promise<void> {
     const restored = await this.#make({ ...backed, startOffset: backed.endOffset })
     await restored.end()
-    const { log } = restored
+    const batches = newMetadata(this.#state, this.#self, this.#settings.environment.wallMs())
+    await this.#appendNew(restored.log, batches)
+  }
+
+  /** Appends batches that the backup does not hold to a log that is fully restored. */
+  async #appendNew(log: Log, batches: readonly Buffer[]): Promise<void> {
     const { term } = log.marks.last()
-    for (const batch of newMetadata(this.#state, this.#self, this.#settings.environment.wallMs())) {
+    for (const batch of batches) {
       await this.#taking(log)
       stampBatch(batch, 0, log.endOffset, term)
       log.append(batch)

@@ -54,13 +54,16 @@ export class RestoredLog {
     return { term, minor: 0, startOffset, voters: [this.#self], oldVoters: null }
   }
 
-  /** Adds a batch, which is kept until it is written. @throws StoreError `damaged` for what is no batch that can come next */
-  async append(batch: Buffer): Promise<void> {
+  /**
+   * Adds a batch, which is kept until it is written. Resolves to false if the log does not need the batch.
+   * @throws StoreError `damaged` if the batch is invalid or out of order
+   */
+  async append(batch: Buffer): Promise<boolean> {
     const isWhole = checkBatchShape(batch, 0, batch.length) === null && checkBatchCrc(batch, 0)
     if (!isWhole) throw this.#damaged('a record batch is invalid')
     const { startOffset } = this.#partition
     // Read anew, or below where the log starts by now.
-    if (batchNextOffset(batch, 0) <= (this.#isBegun ? this.log.endOffset : startOffset)) return
+    if (batchNextOffset(batch, 0) <= (this.#isBegun ? this.log.endOffset : startOffset)) return false
     const epoch = batchLeaderEpoch(batch, 0)
     if (!this.#isBegun) await this.#begin(epoch)
     const { term } = this.log.marks.last()
@@ -69,6 +72,7 @@ export class RestoredLog {
       throw this.#damaged('a record batch is out of order')
     if (epoch > term) this.log.replica.appendMark(this.#mark(epoch, this.log.endOffset), false)
     this.#add(batch)
+    return true
   }
 
   #add(batch: Buffer): void {

@@ -134,7 +134,7 @@ function initialized(
 }
 
 /** The record with its open transaction aborted by somebody else than its producer, whose epoch is no longer right. */
-export function fenced(record: TransactionRecord, now: Now): TransactionRecord {
+export function fenced(record: TransactionRecord, now: Pick<Now, 'wallMs'>): TransactionRecord {
   return {
     ...record,
     previousProducerId: record.producerId,

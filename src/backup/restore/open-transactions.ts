@@ -1,0 +1,37 @@
+import { transactionCodec } from '../../broker/coordinator/transactions/transaction-codec.ts'
+import type {
+  TransactionEvent,
+  TransactionRecord,
+} from '../../broker/coordinator/transactions/transaction-types.ts'
+import { fenced } from '../../broker/coordinator/transactions/transitions.ts'
+import { EventBatches, visitBatch } from '../../machine/event-batches.ts'
+
+const BATCH_BYTES_MAX = 1024 * 1024
+
+/**
+ * The undecided transactions in one partition of __transaction_state. Their producers belong to the old cluster and may
+ * have written more than the backup holds, so a restored cluster must never commit them.
+ */
+export class OpenTransactions {
+  readonly #ongoing = new Map<string, TransactionRecord>()
+
+  /** Applies the next batch of the partition. */
+  apply(batch: Buffer): void {
+    const event = ({ transactionalId, record }: TransactionEvent): void => {
+      if (record?.state === 'Ongoing') this.#ongoing.set(transactionalId, record)
+      else this.#ongoing.delete(transactionalId)
+    }
+    visitBatch(batch, transactionCodec, { event, eventInTransaction: () => {}, marker: () => {} })
+  }
+
+  /**
+   * The batches that abort each transaction and fence its producer. When the broker starts, the coordinator writes the
+   * abort markers to every partition of the transaction, which also discards its pending consumer offsets.
+   */
+  aborts(wallMs: number): readonly Buffer[] {
+    const batches = new EventBatches(transactionCodec, BATCH_BYTES_MAX)
+    for (const [transactionalId, record] of this.#ongoing)
+      batches.add([{ transactionalId, record: fenced(record, { wallMs }) }], wallMs)
+    return batches.take()
+  }
+}
