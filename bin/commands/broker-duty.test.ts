@@ -112,25 +112,37 @@ it('broker decommission says when to stop the broker, which the cluster forgets 
   })
 })
 
-it('broker drain says what no other broker can take', async () => {
+it('a drain or decommission that cannot finish fails and leaves the broker active', async () => {
   await say('topic create wide --replication-factor 3')
-  const told = await say('broker drain 3 --wait 30s')
-  expect([told.exitCode, told.notes.at(-1)]).toEqual([
-    1,
-    expect.stringMatching(/no other broker can take .*wide \[0\]/),
-  ])
-  expect((await say('broker drain 3 --wait 1s')).notes.at(-1)).toContain(
-    'there may be no broker that can take these replicas',
-  )
-  await say('broker drain 3 --cancel')
+  const before = await shareOf(3)
+  for (const words of [
+    'drain 3 --wait 30s',
+    'decommission 3 --wait 30s',
+    'decommission 3',
+    'drain 3 --dry-run',
+  ]) {
+    const told = await say(`broker ${words}`)
+    expect([told.exitCode, told.notes.at(-1)]).toEqual([
+      1,
+      expect.stringMatching(/no other broker can take .*wide \[0\], so nothing was changed/),
+    ])
+    expect(await shareOf(3)).toMatchObject({ state: 'active', replicas: before.replicas })
+  }
   expect(await say('broker drain 9')).toMatchObject({ exitCode: 3 })
 })
 
 it('broker decommission has the cluster forget a broker that is lost, too', async () => {
   await say('topic delete wide')
+  await say('broker drain 3 --wait 30s')
+  await say('broker drain 3 --cancel')
+  await say('topic create lost --replication-factor 1')
+  await say('partition move lost --to 3 --wait 30s')
   await brokers.pop()!.stop()
   const isFenced = async () => (await say('broker list')).out.includes('fenced')
   await expect.poll(isFenced, { timeout: 20_000 }).toBe(true)
+  expect((await say('broker decommission 3')).notes.at(-1)).toContain('lost [0] cannot move without a leader')
+  expect((await shareOf(3)).state).toBe('active')
+  await say('topic delete lost')
   const told = await say('broker decommission 3 --wait 30s')
   expect([told.exitCode, told.notes.at(-1)]).toEqual([
     0,
@@ -147,7 +159,18 @@ it('a duty of a broker that is not there can’t be ended', async () => {
     })
 })
 
+it('a wait that expires reports the state that the broker is left in', async () => {
+  await say('topic create single --partitions 2 --replication-factor 1')
+  const told = await say('broker maintenance 1 --wait 1ms')
+  expect([told.exitCode, told.notes.at(-1)]).toEqual([
+    1,
+    expect.stringMatching(/remains in the maintenance state: .*broker maintenance 1 --disable/),
+  ])
+  await say('broker maintenance 1 --disable')
+})
+
 it('maintenance neither takes the place of a drain, nor ends it', async () => {
+  await join()
   await say('broker drain 1')
   for (const words of ['broker maintenance 1', 'broker maintenance 1 --disable'])
     expect((await say(words)).notes.join()).toContain('broker 1 is draining')

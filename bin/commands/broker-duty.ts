@@ -14,7 +14,7 @@ import { electLeaders } from '../../src/client/replica-admin.ts'
 import { delay } from '../../src/client/retry.ts'
 import { balanceOf } from '../balance.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../exit-code.ts'
-import { everyPartition, namesOf, type PartitionOf } from '../named-partitions.ts'
+import { everyPartition, namesOf, type PartitionOf, wantedReplicas } from '../named-partitions.ts'
 import { parseByteRate, parseWhole } from '../parse.ts'
 import { formatBytes, Progress } from '../progress.ts'
 import { waitMsOf } from '../replica-moves.ts'
@@ -55,18 +55,68 @@ async function memberOf(
   throw new CliError(`broker ${id} does not exist (broker IDs in this cluster: ${ids})`, EXIT_NOT_FOUND)
 }
 
-/** A broker that others can take over from. Throws CliError where there are none, or it is not there itself. */
-async function relievable(session: Session, id: number): Promise<BrokerDescription> {
+/** Returns a broker and the active brokers that can take over from it. Throws CliError if there are none. */
+async function relievable(
+  session: Session,
+  id: number,
+): Promise<{ readonly broker: BrokerDescription; readonly successors: readonly number[] }> {
   const [{ broker, brokers }, duties] = await Promise.all([
     memberOf(session, id),
     brokerDuties(session.cluster),
   ])
-  if (!brokers.some(({ brokerId, fenced }) => brokerId !== id && !fenced && !duties.has(brokerId)))
+  const successors = brokers
+    .filter(({ brokerId, fenced }) => brokerId !== id && !fenced && !duties.has(brokerId))
+    .map(({ brokerId }) => brokerId)
+  if (successors.length === 0)
     throw new CliError(
       `no other active broker can take over from broker ${id}: start another broker first`,
       EXIT_FAILED,
     )
-  return broker
+  return { broker, successors }
+}
+
+/** Throws CliError if a replica on the broker cannot move, so that an impossible drain changes nothing. */
+async function checkDrainable(
+  session: Session,
+  { brokerId: id, fenced }: BrokerDescription,
+  successors: readonly number[],
+): Promise<void> {
+  const partitions = await replicasOn(session, id)
+  const leaderless = partitions.filter(({ leaderId }) => leaderId < 0)
+  if (fenced && leaderless.length > 0)
+    throw new CliError(
+      `${partitionNames(leaderless)} cannot move without a leader, so nothing was changed: start broker ${id}, delete the topics, or recover them with 'millrace unsafe-recover'`,
+      EXIT_FAILED,
+    )
+  const moves = await movesUnderWay(session.cluster)
+  const stuck = partitions.filter((partition) => {
+    const wanted = wantedReplicas(partition, moves)
+    return wanted.includes(id) && successors.every((other) => wanted.includes(other))
+  })
+  if (stuck.length > 0)
+    throw new CliError(
+      `no other broker can take the replicas of ${partitionNames(stuck)}, so nothing was changed: add a broker first, or lower the replication factor with 'millrace partition move'`,
+      EXIT_FAILED,
+    )
+}
+
+function partitionNames(partitions: readonly PartitionOf[]): string {
+  return namesOf(partitions.map(({ topic, index }) => ({ topic, partition: index })))
+}
+
+/** Runs the wait of a command. If it fails, the error also gives the state that the broker is left in, and how to undo it. */
+async function waitInState({ cluster }: Session, id: number, wait: () => Promise<void>): Promise<void> {
+  try {
+    await wait()
+  } catch (error) {
+    const duty = error instanceof CliError ? (await brokerDuties(cluster)).get(id) : undefined
+    if (duty === undefined) throw error
+    const undo = duty === 'maintenance' ? `maintenance ${id} --disable` : `drain ${id} --cancel`
+    throw new CliError(
+      `${(error as CliError).message}. Broker ${id} remains in the ${duty} state: to undo that, run 'millrace broker ${undo}'`,
+      EXIT_FAILED,
+    )
+  }
 }
 
 /** `broker maintenance`: others lead, while the broker follows as before; `disable` ends that. */
@@ -88,11 +138,12 @@ async function brokerMaintenance(session: Session, id: number, options: DutyOpti
   const alone = (await replicasOn(session, id)).filter(({ replicas }) => replicas.length === 1)
   if (alone.length > 0 && !session.json)
     session.io.note(
-      `broker ${id} remains the leader of partitions that have no other replica: ${namesOf(alone.map(({ topic, index }) => ({ topic, partition: index })))}`,
+      `broker ${id} remains the leader of partitions that have no other replica: ${partitionNames(alone)}`,
     )
   const leads = async (): Promise<readonly PartitionOf[]> =>
     (await everyPartition(session, true)).filter(({ leaderId }) => leaderId === id)
-  if (waitMs !== null) await untilNone(session, waitMs, 'transferring leadership', leads)
+  if (waitMs !== null)
+    await waitInState(session, id, () => untilNone(session, waitMs, 'transferring leadership', leads))
   return tell(
     session,
     id,
@@ -133,11 +184,16 @@ async function brokerDrain(
       'removed',
       `broker ${id} is not in the cluster; it may have been removed already`,
     )
-  const { fenced } = await relievable(session, id)
+  const { broker, successors } = await relievable(session, id)
+  const { fenced } = broker
+  await checkDrainable(session, broker, successors)
   if (options.dryRun === true) return showShare(session, id, fenced)
   await giveDuty(cluster, id, duty)
-  if (waitMs !== null) await untilNone(session, waitMs, 'draining', () => replicasOn(session, id), id)
-  if (waitMs !== null && duty === 'leaving') await untilNoVoter(session, id)
+  if (waitMs !== null)
+    await waitInState(session, id, async () => {
+      await untilNone(session, waitMs, 'draining', () => replicasOn(session, id), id)
+      if (duty === 'leaving') await untilNoVoter(session, id)
+    })
   const next =
     duty === 'leaving'
       ? fenced
@@ -239,7 +295,7 @@ async function untilNone(
       const partitions = await left()
       if (partitions.length === 0) return
       total = Math.max(total, partitions.length)
-      const names = namesOf(partitions.map(({ topic, index }) => ({ topic, partition: index })))
+      const names = partitionNames(partitions)
       const moves =
         from === null ? [] : (await movesUnderWay(cluster)).filter(({ removing }) => removing.includes(from))
       const nowMs = environment.monotonicMs()
@@ -336,7 +392,8 @@ export function brokerDutyCommands(broker: Command, wiring: Wiring): void {
       )
     wiring.details(
       drain,
-      "The cluster moves the broker's replicas in the background, even after this command exits.",
+      'If a replica cannot move to another broker, the command fails and changes nothing. Otherwise the ' +
+        "cluster moves the broker's replicas in the background, even after this command exits or --wait expires.",
     )
     wiring.example(drain, `millrace broker ${name} 3 --wait 1h`)
   }
