@@ -1,3 +1,4 @@
+import { AddressConflictError } from '../src/broker/cluster/address-claims.ts'
 import { FoundingError } from '../src/broker/cluster/founding.ts'
 import { NotAMemberError } from '../src/broker/metadata/not-a-member-error.ts'
 import { ReleaseTooOldError } from '../src/broker/metadata/release-too-old-error.ts'
@@ -31,6 +32,8 @@ export function startFault(error: unknown, options: BrokerOptions): unknown {
     )
   if (error instanceof FoundingError)
     return new CliError(`failed to form a cluster from --peers: ${error.message}`)
+  // This exit code keeps the systemd unit from restarting the broker.
+  if (error instanceof AddressConflictError) return new CliError(error.message, EXIT_USAGE)
   if (error instanceof TlsError) return new CliError(error.message, EXIT_USAGE)
   if (error instanceof StorageError) return new CliError(storageFault(error, directory))
   if (isSystemError(error)) {

@@ -6,6 +6,7 @@ import { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { MOMENTS_NAME } from '../../storage/files/file-names.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
+import type { ClaimReceiver } from '../cluster/address-claims.ts'
 import { ClusterClock } from '../cluster/cluster-clock.ts'
 import type { ClusterMember } from '../cluster/cluster-member.ts'
 import type { BrokerIdentity } from '../cluster/joining.ts'
@@ -28,7 +29,7 @@ import { logConfigOf } from '../partition/log-config-of.ts'
 import { PartitionRegistry } from '../partition/registry.ts'
 import { AuditTopic } from './audit-topic.ts'
 import type { BoundAddress, BrokerSettings, ClientPort, ClockedSettings } from './broker-settings.ts'
-import { endpointsOf, identityOf, openMember } from './cluster.ts'
+import { endpointsOf, identityOf, openMember, receiveClaims } from './cluster.ts'
 import { openCoordinators } from './coordinators.ts'
 import { copyRulesOf } from './copy-rules.ts'
 import { EffectPartitions } from './effect-partitions.ts'
@@ -50,6 +51,7 @@ import { startUpkeep, type Upkeep } from './upkeep.ts'
 interface Parts extends Upkeep {
   /** null: the broker is alone. */
   readonly member: ClusterMember | null
+  readonly claims: ClaimReceiver | null
   readonly settings: BrokerSettings
   readonly directory: DataDirectory
   readonly registry: PartitionRegistry
@@ -78,6 +80,7 @@ const CLOSE_MS_MAX = 10_000
 export class Broker {
   readonly #parts: Parts
   readonly #failureCallbacks: ((error: Error) => void)[] = []
+  #failure: Error | null = null
   #limitPorts: LimitPorts | null = null
   #closing: Promise<void> | null = null
 
@@ -93,9 +96,11 @@ export class Broker {
       this.#failed(error)
     }
     parts.member?.membershipEnded.catch((error: Error) => this.#failed(error))
+    void parts.claims?.stopped.then((error) => this.#failed(error))
   }
 
   #failed(error: Error): void {
+    this.#failure ??= error
     for (const callback of this.#failureCallbacks) callback(error)
   }
 
@@ -200,6 +205,7 @@ export class Broker {
   /** Calls back when the broker can be of no more use: its directory has failed, or its cluster has removed it. It is still to be closed. */
   onFailure(callback: (error: Error) => void): void {
     this.#failureCallbacks.push(callback)
+    if (this.#failure !== null) callback(this.#failure)
   }
 
   /** Answers what was asked, writes what was taken, and leaves a directory that opens without a scan. */
@@ -301,7 +307,7 @@ async function open(
   try {
     observation?.recovered(directory)
     member = replication === null ? null : await openMember(settings, directory, replication, identity)
-    const cluster = { member, hasJoined: identity.hasJoined }
+    const cluster = { ...identity, member }
     const parts = await compose(settings, directory, registry, defaults, observation, cluster)
     if (directory.health.failure !== null) throw directory.health.failure
     return parts
@@ -319,11 +325,12 @@ async function compose(
   registry: PartitionRegistry,
   defaults: TopicConfig,
   observation: Observation | null,
-  cluster: { readonly member: ClusterMember | null; readonly hasJoined: boolean },
+  cluster: BrokerIdentity & { readonly member: ClusterMember | null },
 ): Promise<Parts> {
   const { environment, logger } = settings
   registry.attach(directory)
   const metadata = await openMetadata(settings, directory, registry, defaults, cluster)
+  const claims = receiveClaims(settings, cluster, metadata)
   registry.know(metadata.image)
   await adoptFound(directory, metadata, logger)
   const localTopics = new LocalTopics({ registry, metadata, environment, logger })
@@ -362,12 +369,7 @@ async function compose(
     systems: systems?.hosts ?? new Map(),
   })
   return {
-    member,
-    settings,
-    directory,
-    registry,
-    metadata,
-    localTopics,
+    ...{ member, claims, settings, directory, registry, metadata, localTopics },
     coordinator: coordinators.coordinator,
     transactions: coordinators.transactions,
     ...upkeep,

@@ -8,12 +8,14 @@ import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import { loadJournal } from '../../storage/journal/journal-loader.ts'
 import { AddressBook } from '../cluster/address-book.ts'
+import { ClaimReceiver, rejectIfMarked } from '../cluster/address-claims.ts'
 import { checkCluster } from '../cluster/cluster-check.ts'
 import { ClusterMember } from '../cluster/cluster-member.ts'
 import { type BrokerIdentity, identify } from '../cluster/joining.ts'
 import type { Replication } from '../cluster/replication.ts'
 import type { Endpoint } from '../metadata/broker-image.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { formatHostAndPort, hostAndPortOf } from '../options/host-and-port.ts'
 import { isLoopback, isWildcard } from '../options/listeners.ts'
@@ -23,12 +25,41 @@ import type { BrokerSettings, ClientPort, ClockedSettings } from './broker-setti
 export async function identityOf(settings: BrokerSettings): Promise<BrokerIdentity> {
   const { options, environment, logger, fileSystem = nodeFileSystem } = settings
   const network = settings.encryptedNetwork ?? settings.network ?? nodeNetwork
+  await rejectIfMarked(fileSystem, options.dataDirectory)
   const isMember = await hasMetadataLog(fileSystem, options.dataDirectory)
   if (isMember) {
     await refuseWithoutJournal(settings)
     await checkCluster({ options, environment, network, fileSystem })
   }
-  return identify({ options, environment, logger, network, fileSystem, isMember })
+  // The default broker starts without this delay. If a claim arrives later, its ClaimReceiver stops it.
+  const listensForClaims = hasFixedPeerPort(options) && settings.mayBeAlone !== true
+  return identify({ options, environment, logger, network, fileSystem, isMember, listensForClaims })
+}
+
+/** A broker on a randomly chosen port cannot be the replacement of a broker at a known address. */
+function hasFixedPeerPort({ peerListener }: BrokerOptions): boolean {
+  return peerListener !== null && peerListener.port !== 0
+}
+
+function isPeerPortAuthenticated(options: BrokerOptions): boolean {
+  return options.get('peer.secret') !== null || options.protocolOf('PEER').endsWith('SSL')
+}
+
+/** Starts handling the address claims of other clusters. Returns null if this broker has no address to claim. */
+export function receiveClaims(
+  { options, environment, logger, fileSystem = nodeFileSystem }: BrokerSettings,
+  { member, isFounder }: { readonly member: ClusterMember | null; readonly isFounder: boolean },
+  { image }: MetadataNode,
+): ClaimReceiver | null {
+  if (member === null || !hasFixedPeerPort(options)) return null
+  return new ClaimReceiver({
+    ...{ fileSystem, environment, logger },
+    peers: member.peers,
+    clusterId: image.clusterId,
+    dataDirectory: options.dataDirectory,
+    isAuthenticated: isPeerPortAuthenticated(options),
+    isNewAndAlone: () => isFounder && image.brokers.size === 1,
+  })
 }
 
 /**
@@ -90,8 +121,7 @@ export async function openMember(
     const own = { clusterId, directoryId, host, clock: settings.clock }
     const setting = { options, environment, logger, network, replication, addresses, ...own }
     const member = await ClusterMember.open(setting)
-    const isClosed = options.get('peer.secret') !== null || options.protocolOf('PEER').endsWith('SSL')
-    if (!isClosed && !isLoopback(options.peerListener!.host))
+    if (!isPeerPortAuthenticated(options) && !isLoopback(options.peerListener!.host))
       logger.warn(
         'the inter-broker listener has no authentication, so any host that reaches it can act as a broker; set the same peer.secret on all brokers, or firewall the port',
         { address: options.get('peer.listener') },

@@ -20,6 +20,7 @@ import type { PartitionRegistry } from '../partition/registry.ts'
 import { PeerNetwork } from '../peers/peer-network.ts'
 import { RELAY_FEATURE } from '../peers/relays.ts'
 import type { AddressBook } from './address-book.ts'
+import { ClaimSender } from './address-claims.ts'
 import { AddressDiscovery } from './address-discovery.ts'
 import type { ClusterClock } from './cluster-clock.ts'
 import { tellCommits } from './commit-news.ts'
@@ -232,6 +233,23 @@ export class ClusterMember {
     )
     for (const broker of metadata.image.brokers.values()) this.#meet(broker)
     this.peers.judgeAgain()
+    this.#claimAddresses(metadata)
+  }
+
+  #claimAddresses(metadata: MetadataNode): void {
+    const { addresses, options } = this.#setting
+    const isMissing = ({ id }: Member): boolean => {
+      const { brokers } = metadata.image
+      // Until the metadata is loaded, the address book is the only list of members.
+      const isRegistered = brokers.has(id) || !brokers.has(options.nodeId)
+      return id !== options.nodeId && isRegistered && !this.peers.isConnected(id)
+    }
+    const sender = new ClaimSender({
+      ...this.peers.setting,
+      disconnected: () => addresses.members.filter(isMissing),
+      ownAddress: () => this.address,
+    })
+    this.#closing.push(() => sender.close())
   }
 
   #changed(change: MetadataChange): void {

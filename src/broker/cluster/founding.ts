@@ -10,6 +10,8 @@ import { PeerNetwork } from '../peers/peer-network.ts'
 import { PeerRefusedError } from '../peers/refusal.ts'
 import { anything } from '../peers/shapes.ts'
 
+import { rejectIfClaimed } from './address-claims.ts'
+
 const REQUEST = 'standing'
 const ASK_MS_MAX = 2000
 const RETRY_MS = 500
@@ -82,6 +84,16 @@ export async function agreeOnFounder(
       line = said
       await new Promise<void>((resolve) => environment.setTimer(RETRY_MS, resolve))
     }
+  } finally {
+    await lobby.close()
+  }
+}
+
+/** Checks that no cluster has a member at this broker's peer address. @throws AddressConflictError */
+export async function checkAddressUnclaimed(setting: FoundingSetting, directoryId: Uuid): Promise<void> {
+  const lobby = await openLobby(setting, directoryId)
+  try {
+    await rejectIfClaimed(lobby, setting.environment)
   } finally {
     await lobby.close()
   }

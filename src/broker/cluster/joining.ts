@@ -17,7 +17,7 @@ import type { PeerNetwork } from '../peers/peer-network.ts'
 import { PeerRequestError, RequestRefusal } from '../peers/peer-requests.ts'
 import { PeerRefusedError } from '../peers/refusal.ts'
 import { either, listOf, nullOr, objectOf, oneOf, text } from '../peers/shapes.ts'
-import { agreeOnFounder } from './founding.ts'
+import { agreeOnFounder, checkAddressUnclaimed } from './founding.ts'
 import { ADDRESS_FIELDS, isRanges, node } from './metadata-command-shape.ts'
 
 const REQUEST = 'join'
@@ -44,6 +44,8 @@ export interface BrokerIdentity {
   readonly directoryId: Uuid | undefined
   /** Whether the metadata are in the hands of others: its copy of them begins blank. */
   readonly hasJoined: boolean
+  /** Whether this start creates the cluster. */
+  readonly isFounder: boolean
   /** Brokers that it knows of before it has the metadata. */
   readonly members: readonly Member[]
 }
@@ -76,7 +78,7 @@ const isAnswer = objectOf<Answer>({
 /**
  * Finds out who a broker is before its data directory is opened: what the directory says, or a number in the cluster that it is to
  * join (`peer.join`), or found with others (`peer.initial.brokers`). Waits until those answer. @throws PeerRequestError or PeerRefusedError
- * where it is refused, FoundingError, and StorageError
+ * where it is refused, FoundingError, AddressConflictError, and StorageError
  */
 export async function identify(setting: {
   readonly options: BrokerOptions
@@ -86,6 +88,8 @@ export async function identify(setting: {
   readonly fileSystem: FileSystem
   /** Whether the directory has a metadata log already. */
   readonly isMember: boolean
+  /** Whether to listen for the claims of an existing cluster before creating a new one. */
+  readonly listensForClaims: boolean
 }): Promise<BrokerIdentity> {
   const { options, environment, fileSystem, isMember } = setting
   const found = await findMeta(fileSystem, options.dataDirectory)
@@ -94,12 +98,15 @@ export async function identify(setting: {
   const nodeId = isNodeSet || found === null ? options.nodeId : found.nodeId
   const alone = { nodeId, clusterId: null, directoryId: undefined, hasJoined: false, members: [] }
   const isFounded = options.get('peer.initial.brokers') !== null
-  if (isMember || (options.get('peer.join') === null && !isFounded)) return alone
+  if (isMember) return { ...alone, isFounder: false }
   const directoryId = known ?? uuidFromRandom(environment.randomBytes(16))
   const addresses = isFounded ? await agreeOnFounder(setting, directoryId) : options.get('peer.join')
-  if (addresses === null) return { ...alone, directoryId }
+  if (addresses === null) {
+    if (setting.listensForClaims) await checkAddressUnclaimed(setting, directoryId)
+    return { ...alone, directoryId: isFounded ? directoryId : undefined, isFounder: true }
+  }
   const { clusterId, ...answer } = await join(setting, addresses, directoryId, isNodeSet ? nodeId : null)
-  return { ...answer, clusterId, directoryId, hasJoined: true }
+  return { ...answer, clusterId, directoryId, hasJoined: true, isFounder: false }
 }
 
 async function join(

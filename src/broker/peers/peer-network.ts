@@ -73,6 +73,11 @@ export class PeerNetwork {
     return this.#server!.port
   }
 
+  /** The identity and credentials with which this broker connects to others. */
+  get setting(): PeerSetting {
+    return this.#table.setting
+  }
+
   /** Closes all connections; the listener is told of none. Requests fail. */
   async close(): Promise<void> {
     this.#isClosed = true

@@ -1,0 +1,188 @@
+/**
+ * Keeps a broker that lost its disk from creating a second cluster (ADR 42). An empty data directory holds no trace of
+ * the old cluster, so the other brokers supply it: they send a claim to the address of every disconnected member.
+ */
+
+import type { Environment, Timer } from '../../base/environment.ts'
+import type { Logger } from '../../base/logger.ts'
+import { type FileSystem, readWhole, replaceFile } from '../../storage/files/file-system.ts'
+import { formatHostAndPort } from '../options/host-and-port.ts'
+import { requestAsGuest } from '../peers/guest.ts'
+import type { PeerNetwork } from '../peers/peer-network.ts'
+import type { PeerSetting } from '../peers/peer-setting.ts'
+import { objectOf, text } from '../peers/shapes.ts'
+import type { Member } from './joining.ts'
+import { ADDRESS_FIELDS, node } from './metadata-command-shape.ts'
+
+const REQUEST = 'address-claim'
+const SEND_INTERVAL_MS = 250
+const SEND_TIMEOUT_MS = 600
+/** How long a broker listens for claims before it creates a cluster. Longer than one failed attempt plus the interval. */
+const LISTEN_MS = 1000
+/** On a peer port without authentication, only a cluster younger than this is stopped by a claim. */
+const UNAUTHENTICATED_STOP_MS = 60_000
+/** A conflict counts as resolved when no claim has arrived for this long. */
+const CONFLICT_EXPIRY_MS = 10_000
+const LOG_INTERVAL_MS = 60_000
+const MARKER_NAME = 'address-conflict'
+
+/** States that the receiver's peer address is registered to broker `nodeId` of cluster `clusterId`. */
+export interface AddressClaim {
+  readonly clusterId: string
+  readonly nodeId: number
+  /** The peer address of the sender. */
+  readonly host: string
+  readonly port: number
+}
+
+const isClaim = objectOf<AddressClaim>({ clusterId: text(100), nodeId: node, ...ADDRESS_FIELDS })
+
+/** The broker must not serve a new cluster, because its peer address belongs to a member of an existing one. */
+export class AddressConflictError extends Error {
+  override readonly name = 'AddressConflictError'
+}
+
+/** Describes a conflict and both ways to resolve it. */
+export function describeConflict(claim: AddressClaim): string {
+  const { clusterId, nodeId } = claim
+  return (
+    `this broker's peer address belongs to broker ${nodeId} of cluster ${clusterId}. ` +
+    `To replace that broker, start with an empty data directory, --set node.id=${nodeId} and --join ${formatHostAndPort(claim)}. ` +
+    `To run a separate cluster, choose another --peer address, or unregister broker ${nodeId} from that cluster`
+  )
+}
+
+/** Listens on a port that belongs to no cluster yet. @throws AddressConflictError if a claim arrives */
+export async function rejectIfClaimed(peers: PeerNetwork, environment: Environment): Promise<void> {
+  const claim = await new Promise<AddressClaim | null>((resolve) => {
+    const timer = environment.setTimer(LISTEN_MS, () => resolve(null))
+    peers.serveGuests(REQUEST, isClaim, async (received) => {
+      timer.cancel()
+      resolve(received)
+    })
+  })
+  if (claim !== null)
+    throw new AddressConflictError(`cannot create a new cluster: ${describeConflict(claim)}`)
+}
+
+/** Keeps a supervisor from restarting a broker that a claim has stopped. @throws AddressConflictError */
+export async function rejectIfMarked(fileSystem: FileSystem, dataDirectory: string): Promise<void> {
+  if ((await fileSystem.stat(`${dataDirectory}/${MARKER_NAME}`)) === null) return
+  const reason = await readWhole(fileSystem, `${dataDirectory}/${MARKER_NAME}`)
+  throw stoppedError(String(reason).trim(), dataDirectory)
+}
+
+function stoppedError(reason: string, dataDirectory: string): AddressConflictError {
+  return new AddressConflictError(
+    `the data directory holds a second cluster: ${reason}. To start with this data anyway, delete ${dataDirectory}/${MARKER_NAME}`,
+  )
+}
+
+interface SenderOptions extends PeerSetting {
+  /** The other brokers of the cluster that are not connected. */
+  readonly disconnected: () => readonly Member[]
+  readonly ownAddress: () => Pick<Member, 'host' | 'port'>
+}
+
+/** Sends claims to the addresses of disconnected members, whichever side opens the regular connection. */
+export class ClaimSender {
+  readonly #options: SenderOptions
+  readonly #inFlight = new Set<number>()
+  #timer: Timer
+
+  constructor(options: SenderOptions) {
+    this.#options = options
+    this.#timer = options.environment.setTimer(SEND_INTERVAL_MS, () => this.#sendAll())
+  }
+
+  close(): void {
+    this.#timer.cancel()
+  }
+
+  #sendAll(): void {
+    const { environment, disconnected } = this.#options
+    for (const member of disconnected()) if (!this.#inFlight.has(member.id)) void this.#send(member)
+    this.#timer = environment.setTimer(SEND_INTERVAL_MS, () => this.#sendAll())
+  }
+
+  async #send({ id, host, port }: Member): Promise<void> {
+    const { network, environment, secret, identity, ownAddress } = this.#options
+    const body: AddressClaim = { clusterId: identity.clusterId!, nodeId: id, ...ownAddress() }
+    // The handshake rejects a different cluster ID before authentication, so the ID travels in the body instead.
+    const guest = { network, environment, secret, identity: { ...identity, clusterId: null, nodeId: null } }
+    this.#inFlight.add(id)
+    // Failure is the normal case: the broker is down.
+    await requestAsGuest(guest, { host, port, name: REQUEST, body, timeoutMs: SEND_TIMEOUT_MS }).catch(
+      () => {},
+    )
+    this.#inFlight.delete(id)
+  }
+}
+
+interface ReceiverOptions {
+  readonly peers: PeerNetwork
+  readonly clusterId: string
+  /** Whether this process created the cluster, and no other broker has joined it. */
+  readonly isNewAndAlone: () => boolean
+  /** Whether the peer port requires a secret or a certificate. */
+  readonly isAuthenticated: boolean
+  readonly fileSystem: FileSystem
+  readonly dataDirectory: string
+  readonly environment: Environment
+  readonly logger: Logger
+}
+
+/**
+ * Handles claims that reach a running broker. A claim stops only a single broker that has just created its cluster.
+ * Any other broker reports the conflict and keeps serving, so that a stranger cannot stop it.
+ */
+export class ClaimReceiver {
+  /** Resolves when the broker must stop. */
+  readonly stopped: Promise<AddressConflictError>
+  readonly #options: ReceiverOptions
+  readonly #startedMs: number
+  #stop: ((error: AddressConflictError) => void) | null = null
+  #last: { readonly claim: AddressClaim; readonly receivedMs: number } | null = null
+  #loggedMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: ReceiverOptions) {
+    this.#options = options
+    this.#startedMs = options.environment.monotonicMs()
+    this.stopped = new Promise((resolve) => {
+      this.#stop = resolve
+    })
+    options.peers.serveGuests(REQUEST, isClaim, (claim) => this.#receive(claim))
+  }
+
+  /** The claim of another cluster that is currently unresolved, if any. */
+  get conflict(): AddressClaim | null {
+    const nowMs = this.#options.environment.monotonicMs()
+    return this.#last !== null && nowMs - this.#last.receivedMs < CONFLICT_EXPIRY_MS ? this.#last.claim : null
+  }
+
+  async #receive(claim: AddressClaim): Promise<void> {
+    const { clusterId, isNewAndAlone, isAuthenticated, environment, logger } = this.#options
+    // A broker that lost only its metadata log creates a cluster with the old ID.
+    if (claim.clusterId === clusterId && !isNewAndAlone()) return
+    const nowMs = environment.monotonicMs()
+    this.#last = { claim, receivedMs: nowMs }
+    if (nowMs - this.#loggedMs >= LOG_INTERVAL_MS) {
+      this.#loggedMs = nowMs
+      logger.error("another cluster claimed this broker's peer address", { reason: describeConflict(claim) })
+    }
+    const isTrusted = isAuthenticated || nowMs - this.#startedMs < UNAUTHENTICATED_STOP_MS
+    if (isTrusted && isNewAndAlone()) await this.#markAndStop(describeConflict(claim))
+  }
+
+  async #markAndStop(reason: string): Promise<void> {
+    const { fileSystem, dataDirectory } = this.#options
+    const stop = this.#stop
+    if (stop === null) return
+    this.#stop = null
+    try {
+      await replaceFile(fileSystem, dataDirectory, MARKER_NAME, Buffer.from(`${reason}\n`))
+    } finally {
+      stop(stoppedError(reason, dataDirectory))
+    }
+  }
+}
