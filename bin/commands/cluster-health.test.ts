@@ -64,6 +64,7 @@ it('a broker with a damaged log is not healthy, and the partition is named', asy
     [
       expect.stringMatching(/^unhealthy: brokers 1/),
       expect.stringMatching(/^partitions with an offline replica.*: t \[0\]$/),
+      'broker 1: replicas that are corrupt or being repaired: t [0]',
     ],
   ])
   expect(JSON.parse((await health('--json')).lines[0]!)).toMatchObject({

@@ -66,15 +66,13 @@ async function look(io: Io, options: SessionOptions): Promise<ClusterHealth | Er
   }
 }
 
-/**
- * Whether all brokers hear each other and can write, and are as many as there should be, one is the controller, and every partition has
- * all its replicas.
- */
+/** Whether the loss of any one broker would stop nothing that the replication factor promises. */
 function isHealthy(health: ClusterHealth, brokersMin: number): boolean {
   const { hasController, unreachable, fenced, sameAddress, cutOff, disks } = health
   const { leaderless, offline, underReplicated } = health
   const faults = [unreachable, fenced, sameAddress, cutOff, disks, leaderless, offline, underReplicated]
-  return hasController && presentCount(health) >= brokersMin && faults.every((found) => found.length === 0)
+  const isComplete = hasController && presentCount(health) >= brokersMin
+  return isComplete && health.problems.length === 0 && faults.every((found) => found.length === 0)
 }
 
 function presentCount({ brokers, fenced, unreachable }: ClusterHealth): number {
@@ -127,6 +125,7 @@ function findings(health: ClusterHealth, brokersMin: number): string[] {
       offline,
     ),
     ...named('under-replicated partitions', underReplicated),
+    ...health.problems.map(({ brokerId, message }) => `broker ${brokerId}: ${message}`),
     ...underWay(health),
     ...health.openFeatures.map(
       (one) => `feature ${one.feature} is at level ${one.level}: ${levelState(one)}`,
@@ -199,9 +198,10 @@ export function clusterHealthCommand(cluster: Command, wiring: Wiring): void {
     )
   wiring.details(
     health,
-    'A cluster is healthy if it has a controller, every broker responds and can write to its ' +
-      'disk, and every partition has a leader and all replicas in sync. Reassignments, maintenance ' +
-      'and pending feature levels are listed but are not failures.',
+    'A cluster is healthy if it has a controller and a complete metadata quorum, every broker responds, ' +
+      'reaches the others and can write to its disk, and every partition has a leader and all its ' +
+      'replicas, caught up and free of known corruption. Hanging transactions and wrong clocks are failures. ' +
+      'Reassignments that keep the replica count, maintenance and pending feature levels are only listed.',
     'In scripts, use --wait before you restart the next broker. Use --brokers during startup, ' +
       'because the cluster only knows about brokers that have already joined.',
   )

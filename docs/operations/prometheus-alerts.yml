@@ -56,6 +56,29 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} has used 90% of its file descriptors"
           description: "Each connection and each active partition needs a file descriptor. Raise the open file limit (ulimit -n)."
+  - name: millrace-replication
+    rules:
+      - alert: MillracePartitionsLeaderless
+        expr: millrace_partitions_leaderless > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} replicas on {{ $labels.instance }} have no leader"
+          description: "A majority of their replicas is down, or this broker is isolated. Run millrace cluster health."
+      - alert: MillraceUnderReplicatedPartitions
+        expr: millrace_partitions_under_replicated > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} partitions led by {{ $labels.instance }} are under-replicated"
+          description: "The loss of another broker can stop them. Do not restart brokers until millrace cluster health passes."
+      - alert: MillraceFrequentElections
+        expr: increase(millrace_leader_elections_total[10m]) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Broker {{ $labels.instance }} has kept winning leader elections for an hour"
+          description: "Unless topics are being created or moved, look for an unstable network, slow disks or event loop delays."
   - name: millrace-disk
     rules:
       - alert: MillraceDirectoryFailed

@@ -1,4 +1,5 @@
 import type { BrokerDuty } from '../base/broker-duty.ts'
+import { HEALTH_CONFIG, type HealthProblem, type HealthReport } from '../base/health-report.ts'
 import { ERROR_CODES } from '../protocol/error-codes.ts'
 import { defaultDescribeLogDirsRequest } from '../protocol/generated/log-dirs.ts'
 import { defaultMetadataRequest } from '../protocol/generated/metadata.ts'
@@ -6,6 +7,7 @@ import { brokerDuties } from './broker-duties.ts'
 import { ClientError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import { type BrokerDescription, brokersOf } from './cluster-admin.ts'
+import { describeConfigs } from './config-admin.ts'
 import { describeFeatures, type FeatureDescription } from './feature-admin.ts'
 import { partitionKey, type TopicPartition } from './position.ts'
 import { type Move, movesUnderWay } from './reassignments.ts'
@@ -37,6 +39,8 @@ export interface ClusterHealth {
   readonly offline: readonly TopicPartition[]
   /** Fewer replicas in sync than replicas, without those that `offline` tells of, and those that a partition is only getting. */
   readonly underReplicated: readonly TopicPartition[]
+  /** The problems that brokers report about their own state, and brokers whose report could not be read. */
+  readonly problems: readonly (HealthProblem & { readonly brokerId: number })[]
   /** Partitions that are being moved, which is no fault. */
   readonly moving: readonly TopicPartition[]
   /** Brokers that are to have less than others, which is no fault either. */
@@ -66,6 +70,8 @@ export async function clusterHealth(cluster: Cluster): Promise<ClusterHealth> {
     moves.map(({ topic, partition, adding }) => [partitionKey(topic, partition), adding.length]),
   )
   const disks = await Promise.all([...views.keys()].map((brokerId) => badDisksOf(cluster, brokerId)))
+  const responding = heard.filter((brokerId) => views.has(brokerId))
+  const reports = await Promise.all(responding.map((brokerId) => reportOf(cluster, brokerId)))
   const features = await describeFeatures(cluster, brokers)
   const hasBadReplica = ({ offlineReplicas }: { readonly offlineReplicas: readonly number[] }): boolean =>
     offlineReplicas.some((id) => views.has(id))
@@ -73,7 +79,9 @@ export async function clusterHealth(cluster: Cluster): Promise<ClusterHealth> {
     brokers: brokers.length,
     topics: topics.length,
     partitions: partitions.length,
-    hasController: brokers.some(({ controller }) => controller),
+    hasController:
+      brokers.some(({ controller }) => controller) &&
+      reports.some((report) => report?.isController !== false),
     fenced: brokers.filter(({ fenced }) => fenced).map(({ brokerId }) => brokerId),
     sameAddress: sharedAddresses(brokers),
     cutOff: odd(views),
@@ -87,9 +95,27 @@ export async function clusterHealth(cluster: Cluster): Promise<ClusterHealth> {
         return isrNodes.length < replicaNodes.length - adding && !hasBadReplica({ offlineReplicas })
       })
       .map(place),
+    problems: responding.flatMap((brokerId, at) =>
+      (reports[at]?.problems ?? []).map((problem) => ({ brokerId, ...problem })),
+    ),
     moving: moves.map(place),
     openFeatures: features.filter((feature) => feature.brokers.some(({ max }) => max > feature.level)),
     duties: [...duties].map(([brokerId, duty]) => ({ brokerId, duty })),
+  }
+}
+
+/** Returns null for a broker that has no such report, such as Kafka. A report that cannot be read is a problem. */
+async function reportOf(cluster: Cluster, brokerId: number): Promise<Partial<HealthReport> | null> {
+  try {
+    const [entry] = await describeConfigs(cluster, { kind: 'broker', name: String(brokerId) }, [
+      HEALTH_CONFIG,
+    ])
+    return entry?.value == null ? null : (JSON.parse(entry.value) as HealthReport)
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error
+    return {
+      problems: [{ kind: 'unchecked', message: `its replicas could not be checked: ${error.message}` }],
+    }
   }
 }
 

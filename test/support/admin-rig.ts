@@ -61,6 +61,7 @@ export class AdminRig {
         const voter = { replica: '1', endOffset: 41, heardMs: nowMs, caughtUpMs: nowMs }
         return { leader: '1', leaderEpoch: 3, highWatermark: 40, voters: [voter], observers: [] }
       },
+      checkHealth: async () => ({ isController: true, problems: [] }),
       advertised: () => new ServedApis(this.served).advertised,
       loggers: () => new Map([['root', 'INFO']]),
       certificatesFault: async () => null,

@@ -4,6 +4,7 @@ import type { FileSystem } from '../../storage/files/file-system.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import type { AdminPorts, Elections, LogDirectory } from '../api/admin/ports.ts'
+import type { BrokerHealth } from '../cluster/broker-health.ts'
 import type { MetadataQuorum } from '../cluster/metadata-quorum.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
@@ -24,6 +25,7 @@ export function adminPorts(
     localTopics: LocalTopics
     elections: Elections | null
     quorum: MetadataQuorum
+    health: BrokerHealth
     quotas: ClientQuotas
   },
   advertised: () => readonly AdvertisedApi[],
@@ -39,6 +41,7 @@ export function adminPorts(
     elections,
     logDirectory: logDirectory(options.dataDirectory, fileSystem, registry, metadataPartition),
     describeQuorum: () => quorum.describe(),
+    checkHealth: () => services.health.report(),
     advertised,
     loggers: () => new Map([['root', 'INFO']]),
     certificatesFault: (configs, given) => certificatesFault(options, configs, given),

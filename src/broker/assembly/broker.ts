@@ -7,6 +7,7 @@ import { MOMENTS_NAME } from '../../storage/files/file-names.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
 import type { ClaimReceiver } from '../cluster/address-claims.ts'
+import { BrokerHealth } from '../cluster/broker-health.ts'
 import { ClusterClock } from '../cluster/cluster-clock.ts'
 import type { ClusterMember } from '../cluster/cluster-member.ts'
 import type { BrokerIdentity } from '../cluster/joining.ts'
@@ -346,7 +347,13 @@ async function compose(
   const { producerIds } = coordinators
   const security = await openSecurity(settings, { metadata, registry, producerIds, calls })
   const own = { metadata, registry, localTopics, batchThreads, calls, quotas: quotas.clients, security }
-  const services = { ...own, ...coordinators, ...clusterServices(cluster.member, registry, environment) }
+  const health = new BrokerHealth({ ...settings, ...cluster, ...coordinators, registry, metadata, claims })
+  const services = {
+    health,
+    ...own,
+    ...coordinators,
+    ...clusterServices(cluster.member, registry, environment),
+  }
   const systems = await openSystems(settings, services)
   if (systems !== null) registry.forgetBefore = (partition, offset) => systems.forgetBefore(partition, offset)
   for (const { tokensOf } of settings.systems ?? []) if (tokensOf !== null) registry.tokensOf = tokensOf
@@ -358,14 +365,11 @@ async function compose(
   await member?.announce(await endpointsOf(settings, listeners))
   const upkeep = startUpkeep(settings, { directory, registry, metadata, systems, member })
   observation?.ready({
-    ...coordinators,
-    registry,
+    ...services,
     dispatcher,
     listeners: sockets,
     ...upkeep,
     clock: settings.clock,
-    quotas: quotas.clients,
-    security,
     systems: systems?.hosts ?? new Map(),
   })
   return {

@@ -19,6 +19,8 @@ import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { DiskMeter } from '../../storage/files/disk-meter.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
+import type { BrokerHealth } from '../cluster/broker-health.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { accessMetrics } from '../metrics/access-metrics.ts'
 import { type ClockState, clockMetrics } from '../metrics/clock-metrics.ts'
 import { type CountedHost, coordinatorMetrics } from '../metrics/coordinator-metrics.ts'
@@ -28,6 +30,7 @@ import { Metrics } from '../metrics/metrics.ts'
 import { networkMetrics } from '../metrics/network-metrics.ts'
 import { processMetrics } from '../metrics/process-metrics.ts'
 import { quotaMetrics } from '../metrics/quota-metrics.ts'
+import { replicationMetrics } from '../metrics/replication-metrics.ts'
 import { cleaningMetrics, directoryMetrics, diskMetrics } from '../metrics/storage-metrics.ts'
 import { type MeasuredSystem, systemMetrics } from '../metrics/system-metrics.ts'
 import { type SeriesLimits, topicMetrics } from '../metrics/topic-metrics.ts'
@@ -49,6 +52,8 @@ import type { Security } from './security.ts'
 /** The parts of a serving broker that can be observed. */
 export interface ObservedParts extends Pick<Coordinators, 'coordinator' | 'transactions'> {
   readonly registry: PartitionRegistry
+  readonly metadata: MetadataNode
+  readonly health: BrokerHealth
   readonly dispatcher: Dispatcher
   readonly listeners: readonly Listener[]
   readonly compactor: Compactor
@@ -165,6 +170,13 @@ export class Observation {
     this.metrics.add(quotaMetrics(parts.quotas))
     this.metrics.add(accessMetrics(parts.security.counters))
     this.metrics.add(topicMetrics(registry, limits))
+    this.metrics.add(
+      replicationMetrics(
+        registry,
+        ({ topicId, index }) =>
+          parts.metadata.image.topicsById.get(topicId)?.partitions[index]?.replicas.length ?? 0,
+      ),
+    )
     this.metrics.add(coordinatorMetrics(coordinator, transactions, registry, limits, parts.systems))
     this.metrics.add(cleaningMetrics(parts.compactor.counters, parts.housekeeping, parts.scrubber))
     this.metrics.add(clockMetrics(parts.clock))
@@ -175,11 +187,7 @@ export class Observation {
     this.#entry.open(parts.security)
     if (parts.listeners.length > 0)
       this.#records.open(this.#ownBroker(registry.nodeId, parts.listeners, parts.security))
-    this.health.countBehind = () => {
-      let count = 0
-      for (const { replica } of registry.partitions()) if (!replica.isCaughtUp) count++
-      return count
-    }
+    this.health.countBehind = () => parts.health.countUnready()
     this.health.phase = 'ready'
   }
 

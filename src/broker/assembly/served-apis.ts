@@ -11,6 +11,7 @@ import { securityHandlers } from '../api/security/handlers.ts'
 import { notingChanges } from '../api/security/noted-changes.ts'
 import { transactionHandlers } from '../api/transactions/handlers.ts'
 import { guardsOf } from '../authorization/guards-of.ts'
+import type { BrokerHealth } from '../cluster/broker-health.ts'
 import type { LeaderElections } from '../cluster/leader-elections.ts'
 import type { MetadataQuorum } from '../cluster/metadata-quorum.ts'
 import { OFFSETS_TOPIC, TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
@@ -35,6 +36,7 @@ export interface BrokerServices extends Coordinators {
   /** null: the broker is alone. */
   readonly elections: LeaderElections | null
   readonly quorum: MetadataQuorum
+  readonly health: BrokerHealth
   readonly quotas: ClientQuotas
   readonly security: Security
 }

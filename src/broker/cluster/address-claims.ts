@@ -6,12 +6,12 @@
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type FileSystem, readWhole, replaceFile } from '../../storage/files/file-system.ts'
+import type { PeerAddress } from '../metadata/broker-image.ts'
 import { formatHostAndPort } from '../options/host-and-port.ts'
 import { requestAsGuest } from '../peers/guest.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import type { PeerSetting } from '../peers/peer-setting.ts'
 import { objectOf, text } from '../peers/shapes.ts'
-import type { Member } from './joining.ts'
 import { ADDRESS_FIELDS, node } from './metadata-command-shape.ts'
 
 const REQUEST = 'address-claim'
@@ -27,7 +27,7 @@ const LOG_INTERVAL_MS = 60_000
 const MARKER_NAME = 'address-conflict'
 
 /** States that the receiver's peer address is registered to broker `nodeId` of cluster `clusterId`. */
-export interface AddressClaim {
+interface AddressClaim {
   readonly clusterId: string
   readonly nodeId: number
   /** The peer address of the sender. */
@@ -78,10 +78,12 @@ function stoppedError(reason: string, dataDirectory: string): AddressConflictErr
   )
 }
 
+type Member = PeerAddress & { readonly id: number }
+
 interface SenderOptions extends PeerSetting {
   /** The other brokers of the cluster that are not connected. */
   readonly disconnected: () => readonly Member[]
-  readonly ownAddress: () => Pick<Member, 'host' | 'port'>
+  readonly ownAddress: () => PeerAddress
 }
 
 /** Sends claims to the addresses of disconnected members, whichever side opens the regular connection. */

@@ -2,6 +2,7 @@ import type { Environment } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Network } from '../../base/network.ts'
+import type { ReplicaId } from '../../base/replica-id.ts'
 import { type Uuid, uuidFromRandom } from '../../base/uuid.ts'
 import type { DirectoryHealth } from '../../storage/files/directory-health.ts'
 import type { BatchSource } from '../../storage/recovery/segment-mend.ts'
@@ -312,6 +313,11 @@ export class ClusterMember {
   /** Somebody says that a release is too old, which may be this one. */
   doubt(): void {
     this.#membership?.doubt()
+  }
+
+  /** The replicas that the metadata quorum should consist of. Meaningful only on the controller. */
+  get wantedMetadataVoters(): readonly ReplicaId[] | null {
+    return this.#voters?.wanted() ?? null
   }
 
   /** The copies of the metadata log; null before it is followed. */

@@ -13,7 +13,15 @@ it('a broker that waits for a cluster says why, once, and again after a minute',
   const options = BrokerOptions.from({ 'peer.listener': '127.0.0.1:0', 'peer.join': 'mill.example:9192' })
   const network = { connect: () => Promise.reject(new Error('not there')) } as unknown as Network
   const fileSystem = new MemoryFileSystem()
-  void identify({ options, environment, logger, network, fileSystem, isMember: false })
+  void identify({
+    options,
+    environment,
+    logger,
+    network,
+    fileSystem,
+    isMember: false,
+    listensForClaims: false,
+  })
   const countAfter = async (seconds: number): Promise<number> => {
     for (let halves = seconds * 2; halves > 0; halves--) {
       await settled()

@@ -126,7 +126,7 @@ export class MetadataDuties {
       .filter(({ isFenced }) => !isFenced)
       .map(({ id, epoch }) => `${id}.${epoch}`)
     const assigned = [...duties].map(([id, duty]) => `${id} ${duty}`)
-    const key = [...heard.sort(), ...assigned, reportedInternalCount(image)].join(' ')
+    const key = [...heard.sort(), ...assigned, reportedCount(image)].join(' ')
     if (key === this.#raisedFor) return
     const outcome = await this.#metadata.submit({ kind: 'raise-replication' })
     if ('refused' in outcome) return
@@ -142,10 +142,10 @@ export class MetadataDuties {
 }
 
 /** A partition gets other replicas only after its first leader has reported, which can be after the last broker has joined. */
-function reportedInternalCount({ topics }: MetadataImage): number {
+function reportedCount({ topics }: MetadataImage): number {
   let count = 0
-  for (const { internal, partitions } of topics.values())
-    if (internal) for (const { minor } of partitions) if (minor !== -1) count++
+  for (const { internal, hasDefaultReplication, partitions } of topics.values())
+    if (internal || hasDefaultReplication) for (const { minor } of partitions) if (minor !== -1) count++
   return count
 }
 

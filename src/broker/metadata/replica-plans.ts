@@ -319,7 +319,7 @@ function lackingPartitions(
 }
 
 /** The number of replicas to which a topic is raised; 0: it keeps what somebody has chosen. */
-function replicationFactorOf(topic: TopicImage, options: BrokerOptions, brokerCount: number): number {
+export function replicationFactorOf(topic: TopicImage, options: BrokerOptions, brokerCount: number): number {
   if (!topic.hasDefaultReplication) return 0
   const factor = topic.internal
     ? internalReplicationFactor(topic.name, options)

@@ -120,7 +120,7 @@ export function healthRoutes(health: Health): readonly HttpRoute[] {
       operation: 'getCaughtUp',
       summary: 'Check that replicas have caught up',
       description:
-        'Returns 200 once every replica on this broker has caught up with its leader since startup, and 503 before that. During a rolling restart, wait for 200 before you restart the next broker.',
+        'Returns 200 once every replica assigned to this broker has caught up with its leader and votes, and 503 before that. It then stays 200 until the broker restarts. During a rolling restart, wait for 200 before you restart the next broker.',
       example: { response: { status: 'caught-up' } },
       answers: stateOf('CaughtUp', 'All replicas on this broker have caught up.', {
         status: { type: 'string', const: 'caught-up' },

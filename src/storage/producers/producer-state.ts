@@ -239,6 +239,12 @@ export class ProducerStates {
       if (table.isTaken(slot)) yield table.slab(slot).describe(rowOf(slot))
   }
 
+  /** The producer whose open transaction began first, or null if no transaction is open. */
+  oldestOpenTransaction(): ProducerSnapshotEntry | null {
+    const slot = this.#table.firstOpen()
+    return slot === NONE ? null : this.#table.slab(slot).describe(rowOf(slot))
+  }
+
   /** The producer state as it is now, for a snapshot; to be released. */
   take(): TakenProducers {
     return this.#table.take()

@@ -1,3 +1,4 @@
+import { HEALTH_CONFIG, type HealthReport } from '../../../base/health-report.ts'
 import { canonicalText, type OptionDefinition, type OptionType } from '../../../base/options.ts'
 import { brokerOptions, isBrokerOption } from '../../options/broker-option-table.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
@@ -217,4 +218,11 @@ function entry(
       source: SOURCE_OF[synonym.source],
     })),
   }
+}
+
+/** A broker's health report as a read-only config. */
+export function healthEntry(report: HealthReport): ConfigEntry {
+  const value = JSON.stringify(report)
+  const [source, type] = [CONFIG_SOURCE.default, CONFIG_TYPE.string]
+  return { name: HEALTH_CONFIG, value, readOnly: true, source, sensitive: false, type, doc: '', synonyms: [] }
 }

@@ -1,3 +1,4 @@
+import { HEALTH_CONFIG } from '../../../base/health-report.ts'
 import { Turn } from '../../../base/turn.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
@@ -14,6 +15,7 @@ import {
   clientMetricsConfigEntries,
   clusterConfigEntries,
   groupConfigEntries,
+  healthEntry,
   loggerEntries,
   TopicConfigEntries,
 } from './config-entries.ts'
@@ -70,11 +72,18 @@ export function describeConfigsHandler(ports: AdminPorts): Handler<'DescribeConf
     }
     const results: DescribeConfigsResponseResult[] = []
     for (const asked of await askedOnce(request.resources, turn)) {
-      results.push(describeOne(asked))
+      const result = describeOne(asked)
+      if (result.errorCode === ERROR_CODES.NONE && wantsHealth(asked))
+        result.configs.push(told(healthEntry(await ports.checkHealth()), false, false))
+      results.push(result)
       if (turn.isOver) await turn.next()
     }
     return { ...defaultDescribeConfigsResponse(), results }
   }
+}
+
+function wantsHealth({ resource: { resourceType, resourceName }, wanted }: Asked): boolean {
+  return resourceType === CONFIG_RESOURCE.broker && resourceName !== '' && wanted?.has(HEALTH_CONFIG) === true
 }
 
 async function askedOnce(

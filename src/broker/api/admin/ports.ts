@@ -1,4 +1,5 @@
 import type { Environment } from '../../../base/environment.ts'
+import type { HealthReport } from '../../../base/health-report.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { AdvertisedApi } from '../../../protocol/api.ts'
 import type { MetadataNode } from '../../metadata/metadata-node.ts'
@@ -61,6 +62,7 @@ export interface AdminPorts {
   readonly logDirectory: LogDirectory
   /** Resolves to the state of the metadata log; null: its leader is not known, or does not answer. */
   readonly describeQuorum: () => Promise<QuorumState | null>
+  readonly checkHealth: () => Promise<HealthReport>
   /** The APIs that this broker serves, these handlers' own included. */
   readonly advertised: () => readonly AdvertisedApi[]
   /** The levels of the broker's loggers, by name, as Kafka names levels. */
