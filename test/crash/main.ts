@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { findPythonWith } from '../support/clients.ts'
+import { buildChanged } from './changed-program.ts'
 import { runCounterRounds } from './counters/rounds.ts'
 import { runDrains } from './drained/rounds.ts'
 import { runDrill } from './drill/rounds.ts'
@@ -19,6 +20,7 @@ import {
   runRestarts,
 } from './rolling/rounds.ts'
 import { clusterServer, kafkaServer, ownServer } from './servers.ts'
+import { LEAKING, runSoak } from './soak/rounds.ts'
 import { runSystemRounds } from './system/rounds.ts'
 import type { Violation } from './violations.ts'
 import { runWebhookRounds } from './webhooks/rounds.ts'
@@ -37,6 +39,8 @@ const HELP = `npm run crash -- [options]
                            drill: three brokers are backed up so many times under load, and each backup is restored
                            rolling: all of three brokers are restarted in good order, one after the other, --rounds times
                            releases: three brokers go to a next release, back, and there again for good
+                           soak: leaders change under load on three brokers, whose heap, descriptors and journal must not grow
+  --changes N              soak: the number of leader changes (default 2000)
   --server millrace|kafka  which broker (default millrace; system, limits, counters, due, webhooks: that alone)
   --brokers N              a cluster of so many: one of them is killed, or now and then all (default 1; not for system, limits, due, webhooks)
   --secure                 records, exactly-once on a cluster: its brokers know each other by certificates, and clients log in, over TLS
@@ -44,6 +48,7 @@ const HELP = `npm run crash -- [options]
   --spare-broker           exactly-once: only the copiers are killed
   --careless               exactly-once with offsets beside the transactions: it has to be found out
   --mutants                releases: next releases that use their level before it is finalised; each has to be found out
+                           soak: brokers that leak their state machines; the leak must be detected
   --keep                   leave the data in place`
 
 const { values } = parseArgs({
@@ -54,6 +59,7 @@ const { values } = parseArgs({
     server: { type: 'string', default: 'millrace' },
     brokers: { type: 'string', default: '1' },
     partitions: { type: 'string', default: '100' },
+    changes: { type: 'string', default: '2000' },
     secure: { type: 'boolean', default: false },
     'spare-broker': { type: 'boolean', default: false },
     kills: { type: 'boolean', default: false },
@@ -65,7 +71,7 @@ const { values } = parseArgs({
 })
 const workloads = {
   ...{ records, 'exactly-once': exactlyOnce, system, limits, counters, due, drain, webhooks },
-  ...{ drill, rolling, releases },
+  ...{ drill, rolling, releases, soak },
 }
 const workload = Object.entries(workloads).find(([name]) => name === values.workload)?.[1]
 if (values.help || workload === undefined) {
@@ -201,6 +207,20 @@ async function rolling(plan: CopyPlan): Promise<readonly Violation[]> {
 async function releases(plan: CopyPlan): Promise<readonly Violation[]> {
   if (values.mutants) return await survivors(rollingPlan(plan))
   return told(await runReleases(rollingPlan(plan), await buildNextRelease()))
+}
+
+async function soak({ python, log = console.log }: CopyPlan): Promise<readonly Violation[]> {
+  const plan = { directory, python, log, changes: Number(values.changes) }
+  if (!values.mutants) {
+    const violations = await runSoak(plan)
+    if (violations.length === 0)
+      console.log('resource usage did not grow, and no acknowledged record was lost')
+    return violations
+  }
+  const violations = await runSoak({ ...plan, entry: await buildChanged(LEAKING) })
+  const isFound = violations.some(({ rule }) => rule === 'heap-grows')
+  console.log(`${isFound ? 'found' : 'NOT FOUND'}: ${LEAKING.name}`)
+  return isFound ? [] : [{ rule: 'not-found', detail: LEAKING.name }]
 }
 
 async function survivors(plan: RollingPlan): Promise<readonly Violation[]> {
