@@ -20,6 +20,9 @@ export interface Mark {
 /** The mark of a log that nobody has filled yet: it names no voters, so that its replica does not stand. */
 export const BLANK_MARK: Mark = { term: -1, minor: 0, startOffset: 0, voters: [], oldVoters: null }
 
+/** An empty term is dropped once this many later marks start at its offset. */
+const EMPTY_TERMS_KEPT = 8
+
 /** Negative, zero or positive as `a` was made before, is, or was made after `b`. */
 function compareMarks(a: Mark, term: number, minor: number): number {
   return a.term - term || a.minor - minor
@@ -27,7 +30,7 @@ function compareMarks(a: Mark, term: number, minor: number): number {
 
 /**
  * The marks of one log, oldest first; never empty. Term and minor strictly increase, start offsets never decrease.
- * Marks that share an offset are all kept: an empty term is part of the log's identity (the election compares it).
+ * Marks may share an offset. Old empty terms are dropped (`dropEmptyTerms`), so equal logs can have different lists.
  */
 export class Marks {
   #marks: Mark[]
@@ -70,7 +73,38 @@ export class Marks {
         'a new Raft term marker must not start before the previous one',
       )
     }
-    this.#marks.push(mark)
+    // Consecutive marks share equal voter lists. That saves memory, and `isReelection` relies on it.
+    const hasSameVoters =
+      last !== undefined && areEqual(last.voters, mark.voters) && areEqual(last.oldVoters, mark.oldVoters)
+    this.#marks.push(hasSameVoters ? { ...mark, voters: last.voters, oldVoters: last.oldVoters } : mark)
+  }
+
+  /** Whether the mark at `index` starts a term with the same voters as the mark before it. */
+  isReelection(index: number): boolean {
+    const { minor, voters, oldVoters } = this.at(index)
+    const previous = this.#marks[index - 1]
+    return minor === 0 && voters === previous?.voters && oldVoters === previous.oldVoters
+  }
+
+  /**
+   * Whether the mark at `index` starts a term that ended without a batch or a change of voters. Any replica may have dropped
+   * such a mark, so a message to a follower must not end with one (ADR 41).
+   */
+  isEmptyTerm(index: number): boolean {
+    const next = this.#marks[index + 1]
+    return next?.minor === 0 && next.startOffset === this.at(index).startOffset && this.isReelection(index)
+  }
+
+  /** Drops the empty terms at or after `fromOffset` that are followed by at least `keptCount` marks at the same offset. */
+  dropEmptyTerms(fromOffset = 0, keptCount = EMPTY_TERMS_KEPT): void {
+    const marks = this.#marks
+    const from = this.indexAt(fromOffset - 1)
+    const kept = marks.slice(from).filter(({ startOffset }, at) => {
+      const index = from + at
+      return marks[index + keptCount]?.startOffset !== startOffset || !this.isEmptyTerm(index)
+    })
+    marks.length = from
+    for (const mark of kept) marks.push(mark)
   }
 
   /** Puts a mark in the place of the last one, behind which there is no batch. */
@@ -210,6 +244,11 @@ export class Marks {
     }
     return epochs
   }
+}
+
+function areEqual(one: readonly ReplicaId[] | null, other: readonly ReplicaId[] | null): boolean {
+  if (one === null || other === null) return one === other
+  return one.length === other.length && one.every((voter, index) => voter === other[index])
 }
 
 /** Whether another replica than `self` votes by this mark; '': a log of before there were names, whose only voter it is. */

@@ -73,11 +73,17 @@ export function isOwing(log: ReplicatedLog): boolean {
 /**
  * The position up to which a log is surely that of every leader to come, where it is committed up to `commit`: all of that but for marks
  * without batches of a lone voter at its end. When that voter begins anew its next mark takes the place of the last one, which those that
- * were fed by it have alone from then on.
+ * were fed by it have alone from then on. Terms without batches at the end are excluded too, because a later leader may have dropped
+ * them (ADR 41).
  */
 export function lastingPosition({ marks }: ReplicatedLog, commit: LogPosition): LogPosition {
   let index = marks.floor(commit.term, commit.minor)
-  while (index > 0 && isLone(marks.at(index)) && marks.at(index).startOffset === commit.offset) index--
+  while (
+    index > 0 &&
+    marks.at(index).startOffset === commit.offset &&
+    (isLone(marks.at(index)) || marks.isReelection(index))
+  )
+    index--
   if (index < 0) return commit
   const { term, minor } = marks.at(index)
   return term === commit.term && minor === commit.minor ? commit : { term, minor, offset: commit.offset }

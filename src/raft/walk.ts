@@ -57,17 +57,17 @@ function isOfSameMark(one: LogPosition, other: LogPosition): boolean {
  */
 export function walk(log: ReplicatedLog, { previous, entries }: Append, agreed: LogPosition): Walked | null {
   const { marks, endOffset } = log
-  let index = marks.find(previous.term, previous.minor)
-  let { offset } = previous
-  let count = 0
+  // Logs that share a mark are equal up to it (Raft's Log Matching), even if one has dropped empty terms before it.
+  let count = entries.findLastIndex((entry) => entry.type === 'mark' && hasMark(log, entry.mark)) + 1
+  const shared = count === 0 ? previous : positionOf((entries[count - 1] as MarkEntry).mark)
+  const index = marks.find(shared.term, shared.minor)
+  const spanEnd = marks.spanEnd(index, endOffset)
+  let { offset } = shared
   for (; count < entries.length; count++) {
     const entry = entries[count]!
-    const spanEnd = marks.spanEnd(index, endOffset)
-    if (entry.type === 'batches') {
-      offset = Math.min(entry.to, spanEnd)
-      if (entry.to > spanEnd) break
-    } else if (offset === spanEnd && isSame(marks.list()[index + 1], entry.mark)) index++
-    else break
+    if (entry.type === 'mark') break
+    offset = Math.min(entry.to, spanEnd)
+    if (entry.to > spanEnd) break
   }
   const { term, minor } = marks.at(index)
   const matched = { term, minor, offset }
@@ -83,8 +83,13 @@ export function walk(log: ReplicatedLog, { previous, entries }: Append, agreed: 
   }
 }
 
-function isSame(mark: Mark | undefined, other: Mark): boolean {
-  return mark !== undefined && mark.term === other.term && mark.minor === other.minor
+function hasMark({ marks }: ReplicatedLog, { term, minor, startOffset }: Mark): boolean {
+  const index = marks.find(term, minor)
+  return index >= 0 && marks.at(index).startOffset === startOffset
+}
+
+function positionOf({ term, minor, startOffset }: Mark): LogPosition {
+  return { term, minor, offset: startOffset }
 }
 
 function leadingMarks(entries: readonly Entry[]): MarkEntry[] {

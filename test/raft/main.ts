@@ -6,12 +6,12 @@ import { MUTANTS as BEATS_MUTANTS } from './beats/mutants.ts'
 import { DISK_MUTANTS } from './disk-mutants.ts'
 import { DISK_STARTS } from './disk-starts.ts'
 import { DiskWorld } from './disk-world.ts'
-import { CORE_MUTANTS } from './mutants.ts'
-import { simulate } from './simulation.ts'
+import { CORE_MUTANTS, ELECTION_MUTANTS } from './mutants.ts'
+import { simulate, simulateElections } from './simulation.ts'
 
 const HELP = `npm run raft -- [options]
   --world NAME  core: the core on toy logs; lies: the same, which is told things without sense; beats: its heartbeats;
-                disk: replicas on real storage (default core)
+                elections: the core, with many elections and few writes; disk: replicas on real storage (default core)
   --seeds N     how many worlds (default 10000)
   --seed N      the first of their seeds (default 1)
   --mutants     takes out one rule after the other, and looks whether a world finds that
@@ -30,6 +30,7 @@ interface Kind {
 const KINDS: Readonly<Record<string, Kind>> = {
   core: { live: (seed) => simulate(seed), mutants: CORE_MUTANTS },
   lies: { live: (seed) => simulate(seed, 12), mutants: [] },
+  elections: { live: (seed) => simulateElections(seed), mutants: ELECTION_MUTANTS },
   beats: { live: (seed) => simulateBeats(seed, 10_000), mutants: BEATS_MUTANTS },
   disk: { starts: DISK_STARTS, live: (seed) => DiskWorld.live(seed, 1500), mutants: DISK_MUTANTS },
 }

@@ -132,3 +132,11 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     IMPATIENT,
   ),
 ]
+
+/** Each removes a rule that makes it safe to drop the marks of empty terms (ADR 41). */
+export const ELECTION_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'a follower expects its leader to have every committed empty term',
+    edits: [edit('src/raft/replicated-log.js', '|| marks.isReelection(index)', '')],
+  },
+]

@@ -5,6 +5,9 @@ import type { HardState } from '../../src/raft/group-options.ts'
 import type { BatchesEntry, Entry } from '../../src/raft/messages.ts'
 import { endPosition, type LogChange, type ReplicatedLog } from '../../src/raft/replicated-log.ts'
 
+/** Far fewer than a broker keeps, so that replicas often differ in which empty terms they have dropped. */
+const EMPTY_TERMS_KEPT = 2
+
 /** A batch without bytes: what was written, and by the leader of which term. */
 export interface Batch {
   readonly value: number
@@ -146,12 +149,12 @@ export class ToyLog implements ReplicatedLog {
     this.#writes.push({ type: 'length', length: this.#endSlot })
   }
 
-  /** The entries behind `position`, in `count` entries at most. */
+  /** The entries behind `position`, in `count` entries at most, unless the last one would be an empty term. */
   entriesBehind(position: LogPosition, count: number): Entry[] {
     const entries: Entry[] = []
     let index = this.marks.find(position.term, position.minor)
     let { offset } = position
-    while (entries.length < count) {
+    while (entries.length < count || (entries.at(-1)?.type === 'mark' && this.marks.isEmptyTerm(index))) {
       if (offset < this.marks.spanEnd(index, this.endOffset)) {
         const batch = this.batches.find(({ endOffset }) => endOffset > offset)!
         entries.push({ type: 'batches', from: offset, to: batch.endOffset, bytes: bytesOf(batch) })
@@ -304,6 +307,9 @@ export class ToyLog implements ReplicatedLog {
       this.marks.append(mark)
       this.#markRecords.push(this.#records.length)
     }
+    const before = [...this.marks.list()]
+    this.marks.dropEmptyTerms(0, EMPTY_TERMS_KEPT)
+    this.#markRecords = this.#markRecords.filter((_, index) => this.marks.list().includes(before[index]!))
   }
 
   #add(entry: Entry, from: number): void {

@@ -16,6 +16,7 @@ import { type Observer, ToyReplica } from './toy-replica.ts'
 const REPLICAS: readonly ReplicaId[] = ['a', 'b', 'c', 'd', 'e']
 const MESSAGES_MAX = 60
 const BATCHES_MAX = 14
+const CATCH_UP_ROUNDS = 150
 
 /** The differences from one world to the next. */
 interface Habits {
@@ -408,6 +409,40 @@ export class World implements Observer {
       }
     }
     throw new Violation('nobody is elected, though all replicas are there and hear each other')
+  }
+
+  /** Runs an election, and some or all of the replication after it, without delays. Network partitions stay in force. */
+  electAtOnce(): void {
+    this.pick(this.replicas).call((group) => group.stand())
+    for (let rounds = 4 + this.below(10); rounds > 0; rounds--) {
+      for (let count = this.#messages.length; count > 0; count--) this.deliver()
+      for (const replica of this.replicas) {
+        replica.sync()
+        if (replica.group?.role === 'pre-candidate') replica.call((group) => group.beat())
+        this.replicate()
+      }
+    }
+  }
+
+  /** Ends all network partitions, and checks that a leader then replicates its log to every follower that runs. */
+  catchUp(): void {
+    this.#sides.clear()
+    const [leader] = this.#leaders()
+    if (leader === undefined) return
+    const { log } = leader
+    const group = leader.group!
+    const isBehind = ({ id, group: other }: ToyReplica): boolean =>
+      other !== null && group.followers.includes(id) && group.matchOf(id)?.term !== group.term
+    for (let round = 0; this.replicas.some(isBehind); round++) {
+      if (round === CATCH_UP_ROUNDS) throw new Violation(`a follower never catches up with ${leader.id}`)
+      for (const to of REPLICAS)
+        leader.call(() => {
+          group.unanswered(to)
+          const from = group.nextFor(to)
+          if (from !== null) group.sendEntries(to, from, log.entriesBehind(from, this.habits.entriesMax))
+        })
+      this.#settle()
+    }
   }
 
   /** Disks and the network go on, without fault, until nothing is under way. */

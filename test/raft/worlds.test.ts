@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { DISK_STARTS } from './disk-starts.ts'
 import { DiskWorld } from './disk-world.ts'
-import { simulate } from './simulation.ts'
+import { simulate, simulateElections } from './simulation.ts'
 
 it.each([1, 2, 3])(
   'replicas keep what they promised on toy logs, in 150 worlds from seed %i00 on',
@@ -10,6 +10,13 @@ it.each([1, 2, 3])(
       expect(() => simulate(seed), `npm run raft -- --seeds 1 --seed ${seed}`).not.toThrow()
   },
 )
+
+it('replicas that drop different empty terms stay consistent and catch up, in 10 simulations', () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const command = `npm run raft -- --world elections --seeds 1 --seed ${seed}`
+    expect(() => simulateElections(seed), command).not.toThrow()
+  }
+})
 
 it('replicas bear whatever they are told, in 150 worlds', () => {
   for (let seed = 1; seed <= 150; seed++)

@@ -149,8 +149,7 @@ export class Consensus implements LocalReplica {
     const { term, minor } = this.commit
     const last = marks.last()
     if (last.term === term && last.minor === minor) return last
-    const index = marks.find(term, minor)
-    return index === -1 ? marks.first() : marks.at(index)
+    return marks.at(Math.max(0, marks.floor(term, minor)))
   }
 
   /** The position up to which the log is committed, as far as this replica knows. */

@@ -14,6 +14,8 @@ import { Copy, type CopyPace } from './copy-pace.ts'
 
 /** The most bytes in one message, but for one batch that is larger. */
 const MESSAGE_BYTES_MAX = 1024 * 1024
+/** A message ends after this many marks, or as soon after as it can end with a mark that no replica drops. */
+const MESSAGE_MARKS_MAX = 16
 /** A read of the log that has failed is tried again so much later. */
 const RETRY_MS = 1000
 
@@ -104,6 +106,10 @@ export class FollowerFeed {
       this.#reading.clear()
       for (const follower of this.#copies.keys()) this.#endCopy(follower)
     }
+    // After a step-down, a deletion or a cancelled reassignment, the throttle must not retain this partition.
+    if (this.#copies.size > 0)
+      for (const follower of this.#copies.keys())
+        if (!group.followers.includes(follower)) this.#endCopy(follower)
     let read: SharedRead | null = null
     for (const follower of group.followers) {
       if (this.#reading.has(follower)) continue
@@ -224,8 +230,10 @@ export class FollowerFeed {
     const { offset } = position
     const entries: Entry[] = []
     let index = marks.find(position.term, position.minor)
-    while (marks.spanEnd(index, endOffset) === offset && index + 1 < marks.count)
+    while (marks.spanEnd(index, endOffset) === offset && index + 1 < marks.count) {
+      if (entries.length >= MESSAGE_MARKS_MAX && !marks.isEmptyTerm(index)) return entries
       entries.push({ type: 'mark', mark: marks.at(++index) })
+    }
     const limit = Math.min(marks.spanEnd(index, endOffset), writtenEndOffset, corruptions.readEnd(offset))
     if (offset >= limit) return corruptions.readEnd(offset) > offset ? entries : this.#damagedAt(offset)
     const stretch = { from: offset, to: limit, epoch: marks.at(index).term }

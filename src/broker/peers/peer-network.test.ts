@@ -36,6 +36,14 @@ describe('two brokers', () => {
     expect(releasedCount).toBe(1)
   })
 
+  test('reconnect instead of crashing when a message exceeds the size limit', async () => {
+    const rig = new PeerRig()
+    const [one, two] = await rig.pair()
+    expect(one.peers.send(2, 'control', KIND, ['x'.repeat(2 * 1024 * 1024)])).toBe(false)
+    await rig.pass(1500)
+    expect([one.events, two.frames]).toEqual([['+2', '-2', '+2'], []])
+  })
+
   test('exchange frames of some megabytes over real sockets', async () => {
     const rig = new PeerRig()
     const options = { network: nodeNetwork, host: '127.0.0.1', secret: 'hay' }

@@ -1,5 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
-import { FIRST_FREE_KIND, type Frame, FrameError, OWN_KINDS, packr } from './frame.ts'
+import { CONTROL_BYTES_MAX, FIRST_FREE_KIND, type Frame, FrameError, OWN_KINDS, packr } from './frame.ts'
 import type { FrameConnection, FrameHandler } from './frame-connection.ts'
 import type { ChannelName, Hello } from './hello.ts'
 import { PeerRequests, type RequestHandlers } from './peer-requests.ts'
@@ -95,7 +95,14 @@ export class PeerPair {
       this.#hasRefused[channel] = true
       return false
     }
-    connection.send(kind, packr.pack(fields), bytes, released)
+    const control = packr.pack(fields)
+    if (control.length > CONTROL_BYTES_MAX) {
+      // A frame is lost only with its connection. The next connection restarts the heartbeats, which empties their lists.
+      const error = new Error(`an inter-broker message of ${control.length} bytes exceeds the size limit`)
+      this.#owner.environment.afterTurn(() => connection.closed(error))
+      return false
+    }
+    connection.send(kind, control, bytes, released)
     return true
   }
 

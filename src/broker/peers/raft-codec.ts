@@ -49,8 +49,8 @@ const TERM_MAX = 2 ** 31 - 1
 const NO_PIECES: readonly Buffer[] = []
 
 /**
- * Encodes a message. Its marks must take less than 1 MiB together, some thousands of them, and its batches not more than a frame
- * may have.
+ * Encodes a message. Its marks must fit into the control part of a frame, and its batches into the frame: `FollowerFeed` limits
+ * both.
  */
 export function encodeMessage({ topicId, partition }: RaftGroupId, message: Message): EncodedMessage {
   const { type, from, to, term } = message

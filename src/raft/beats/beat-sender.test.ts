@@ -39,6 +39,13 @@ describe('the heartbeats to a peer', () => {
     expect(next().moved).toEqual([])
   })
 
+  it('spread the commits of very many groups over several heartbeats', () => {
+    const all = Array.from({ length: 10_500 }, () => sender.enrol(replica, '2', 0))
+    while (sender.hasMore) next()
+    for (const one of all) sender.committed(one)
+    expect([next().moved.length, next().moved.length]).toEqual([10_000, 500])
+  })
+
   it('say that a group has ended if the peer knows of it', () => {
     const { number } = next().said[0]!
     const other = sender.enrol(new FakeReplica('1', 8), '2', 0)

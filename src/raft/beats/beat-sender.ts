@@ -5,6 +5,8 @@ import type { Beat, BeatReply, LocalReplica, MovedGroup, SaidGroup } from './bea
 const UNANSWERED_MAX = 20
 /** Groups that one beat says in full: some 130 KB, and no long turn for who takes it. */
 const SAID_MAX = 1_000
+/** Commit positions in one heartbeat: at most 450 KB, which keeps it within the size limit of a frame. */
+const MOVED_MAX = 10_000
 
 /** A follower on the peer, of a group that is led here. */
 export interface Enrolment {
@@ -142,7 +144,7 @@ export class BeatSender {
     const later: Enrolment[] = []
     for (const enrolment of this.#changed) {
       if (enrolment.hasEnded) continue
-      if (enrolment.saidIn === NOT_YET && said.length === SAID_MAX) {
+      if (enrolment.saidIn === NOT_YET ? said.length === SAID_MAX : moved.length === MOVED_MAX) {
         later.push(enrolment)
         continue
       }

@@ -47,6 +47,7 @@ export async function loadJournal(fileSystem: FileSystem, directory: string): Pr
   if (oldJournal !== null) readFrames(oldJournal!, `${path}.old`, state)
   const bytes = journal ?? Buffer.alloc(0)
   const read = readFrames(bytes, path, state)
+  for (const { marks } of state.groups.values()) marks.dropEmptyTerms()
   return {
     groups: state.groups,
     lastLsn: state.lsn,

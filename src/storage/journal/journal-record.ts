@@ -1,5 +1,4 @@
 import { Packr } from 'msgpackr'
-import { assert } from '../../base/assert.ts'
 import { readInt32, readInt64, writeInt32, writeInt64 } from '../../base/bytes.ts'
 import { comparePositions, type LogPosition } from '../../base/log-position.ts'
 import { type Mark, Marks } from '../../base/marks.ts'
@@ -103,10 +102,10 @@ export type JournalRecord =
 /**
  * A frame: length uint32 (of what follows the CRC) · CRC-32C uint32 (of the same) · LSN int64 · how far the LSN is
  * behind which all was synced when this frame was written, uint32 · group uint32 · type uint8 · body (msgpack array).
+ * Its size has no limit, because the record that adopts a Kafka log lists every leader epoch of that log.
  */
 const FRAME_HEADER_BYTES = 25
 const LENGTH_BYTES = 8
-const FRAME_BYTES_MAX = 1048576
 
 const TYPES = [
   'create',
@@ -202,10 +201,6 @@ function bodyOf(record: JournalRecord): unknown[] {
 export function encodeFrame(record: JournalRecord, lsn: number, unsyncedCount: number): Buffer {
   const body = packr.pack(bodyOf(record))
   const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + body.length)
-  assert(
-    frame.length <= FRAME_BYTES_MAX,
-    'a Raft state journal record must not exceed the maximum frame size',
-  )
   writeInt32(frame, 0, frame.length - LENGTH_BYTES)
   writeInt64(frame, 8, lsn)
   writeInt32(frame, 16, unsyncedCount)
@@ -228,7 +223,7 @@ interface JournalFrame {
 export function decodeFrame(bytes: Buffer, position: number): JournalFrame | null {
   if (position + FRAME_HEADER_BYTES > bytes.length) return null
   const byteLength = readInt32(bytes, position) + LENGTH_BYTES
-  if (byteLength < FRAME_HEADER_BYTES || byteLength > FRAME_BYTES_MAX) return null
+  if (byteLength < FRAME_HEADER_BYTES) return null
   const end = position + byteLength
   if (end > bytes.length || bytes[position + 24]! >= TYPES.length) return null
   if (crc32c(bytes, position + LENGTH_BYTES, end) !== readInt32(bytes, position + 4) >>> 0) return null

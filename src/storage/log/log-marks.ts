@@ -66,6 +66,9 @@ export class LogMarks {
   }
 
   #watch(lsn: number, count: number): number {
+    // This needs no journal record: a replay has the dropped marks too, and drops them when it ends. If a pending mark is
+    // dropped, `durablePosition` reports too little until that mark would have been durable.
+    this.#group.marks.dropEmptyTerms(this.#group.marks.last().startOffset)
     for (let index = 0; index < count; index++) this.#pendingLsns.push(lsn)
     this.#journal.whenDurable(lsn, () => {
       const before = this.#pendingLsns.length
