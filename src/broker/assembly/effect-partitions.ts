@@ -88,7 +88,10 @@ export class EffectPartitions implements EffectTargets {
         )
         // What it tells of may still be taken back.
         const { kind } = await committed(partition, partition.log.endOffset)
-        return kind === 'committed' ? { kind: 'out-of-order', lastSequence } : UNAVAILABLE
+        // A deposed leader lacks the batches that its successor took, and the sender would write them twice.
+        if (kind !== 'committed' || (await partition.replica.confirmLeadership()) === false)
+          return UNAVAILABLE
+        return { kind: 'out-of-order', lastSequence }
       }
       case 'fenced':
       case 'in-transaction':

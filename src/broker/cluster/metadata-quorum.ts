@@ -33,7 +33,7 @@ export class MetadataQuorum {
     this.#peers = peers
     this.#environment = environment
     peers?.serve(REQUEST, isNothing, async () => {
-      const state = this.#stateHere()
+      const state = await this.#confirmedState()
       if (state === null) throw new RequestRefusal('not-leader', 'this broker is not the controller')
       return state
     })
@@ -46,8 +46,8 @@ export class MetadataQuorum {
 
   /** Resolves to the state that the leader tells of; null: none is known, or it does not answer. */
   async describe(): Promise<QuorumState | null> {
+    const here = await this.#confirmedState()
     const { leader } = this.#partition.replica.consensus
-    const here = this.#stateHere()
     if (here !== null || leader === null || this.#peers === null) return here
     try {
       return (await this.#peers.request(nodeOfReplica(leader), REQUEST, null, REQUEST_MS_MAX)) as QuorumState
@@ -55,6 +55,12 @@ export class MetadataQuorum {
       if (error instanceof PeerRequestError) return null
       throw error
     }
+  }
+
+  /** The state of the quorum if this broker leads it and a majority confirms that; otherwise null. */
+  async #confirmedState(): Promise<QuorumState | null> {
+    const state = this.#stateHere()
+    return state === null || (await this.#partition.replica.confirmLeadership()) === false ? null : state
   }
 
   #watch(peers: PeerNetwork): void {

@@ -52,6 +52,11 @@ export class Admissions {
     for (const admission of this.#byProducer.get(producerId) ?? [])
       if (!admission.startsAtZero || admission.producerEpoch < markerEpoch) this.end(admission)
   }
+
+  /** Revokes every admission. A new leader calls this, because markers that it replicated as a follower revoked none. */
+  revokeAll(): void {
+    this.#byProducer.clear()
+  }
 }
 
 /** Whether the batch may be appended as far as transactions go: it is in none, in an open one, or may begin one. */

@@ -22,7 +22,11 @@ export class MachinePartition implements MachineLog {
   constructor(partition: Partition) {
     this.#partition = partition
     this.leaderEpoch = partition.replica.leaderEpoch
-    partition.replica.onCommit(() => this.#committed())
+    // The replica outlives this leadership, and its listener would keep the whole state machine in memory.
+    const unsubscribe = partition.replica.onCommit(() => {
+      if (this.refusal() === 'not-leader') unsubscribe()
+      this.#committed()
+    })
   }
 
   get startOffset(): number {

@@ -126,6 +126,7 @@ export class Partition {
           },
         ),
       elected: () => {
+        this.admissions.revokeAll()
         if (!this.replica.isLone) this.refused.begunToLead()
       },
     })

@@ -8,6 +8,7 @@ import type { Partition } from '../../partition/partition.ts'
 import type { PartitionRegistry } from '../../partition/registry.ts'
 import { NO_EPOCH } from '../../partition/replica.ts'
 import { within } from '../deadline.ts'
+import { deposedOf } from '../deposed-leaders.ts'
 import { waitMs, whenCommitted } from './committed-end.ts'
 
 type AnsweredPartition = ResponseOf<'DeleteRecords'>['topics'][number]['partitions'][number]
@@ -68,7 +69,10 @@ async function deleteBefore(
   if (registry.isInternal(topic)) return refused(partitionIndex, ERROR_CODES.INVALID_TOPIC_EXCEPTION)
   if (partition === undefined) return refused(partitionIndex, registry.absence(topic, partitionIndex))
   const refusal = refusalOf(partition, asked)
+  if (refusal === ERROR_CODES.OFFSET_OUT_OF_RANGE && (await deposedOf([partition])).has(partition))
+    return refused(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
   if (refusal !== 0) return refused(partitionIndex, refusal)
+  const { leaderEpoch } = partition.replica
   if (asked === HIGH_WATERMARK || asked > partition.replica.highWatermark) {
     const unknown = await whenCommitted([partition], timeoutMs)
     const errorCode = unknown.get(partition) ?? refusalOf(partition, asked)
@@ -80,6 +84,9 @@ async function deleteBefore(
   const offset = asked === HIGH_WATERMARK ? partition.replica.highWatermark : asked
   if (!(await registry.forgetBefore(partition, offset)))
     return refused(partitionIndex, ERROR_CODES.REQUEST_TIMED_OUT)
+  // If another broker has led meanwhile, this log may have been reset and the offset was not validated against it.
+  if (partition.replica.checkLeader(leaderEpoch) !== 0)
+    return refused(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
   try {
     await partition.replica.deleteBefore(offset)
   } catch {

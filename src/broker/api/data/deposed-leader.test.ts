@@ -32,6 +32,7 @@ function ledHere(isStillFollowed: boolean) {
     read: () => failedRead(),
     replica: {
       isLed: true,
+      answersAsLeader: true,
       isSettled: true,
       highWatermark: 5,
       leaderEpoch: 1,

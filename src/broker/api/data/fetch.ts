@@ -234,8 +234,11 @@ class PendingFetch {
       const reading = this.#begin(target)
       readings.push(reading)
       const { partition, response } = reading
-      if (partition === undefined || response.errorCode !== 0 || this.#diverges(partition, target, response))
+      if (partition === undefined || response.errorCode !== 0) continue
+      if (this.#diverges(partition, target, response)) {
+        await this.#confirmDivergence(partition, response)
         continue
+      }
       if (this.#isSentElsewhere(partition, target, response)) continue
       const bytesMax = Math.min(target.maxBytes, budget)
       const pending = partition.read(target.fetchOffset, bytesMax, this.#isolation, bytes === 0)
@@ -255,6 +258,13 @@ class PendingFetch {
   async #beyondTheEnd(partition: Partition): Promise<number> {
     const isLed = await partition.replica.confirmLeadership()
     return isLed === false ? ERROR_CODES.NOT_LEADER_OR_FOLLOWER : ERROR_CODES.OFFSET_OUT_OF_RANGE
+  }
+
+  /** A consumer rewinds when its log diverges, so a deposed leader must not report that from an outdated log. */
+  async #confirmDivergence({ replica }: Partition, response: PartitionResponse): Promise<void> {
+    if (!replica.consensus.isLeading || (await replica.confirmLeadership()) !== false) return
+    response.errorCode = ERROR_CODES.NOT_LEADER_OR_FOLLOWER
+    response.divergingEpoch = NO_DIVERGENCE
   }
 
   #begin(target: FetchTarget): Reading {

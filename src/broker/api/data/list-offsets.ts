@@ -6,6 +6,7 @@ import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { PartitionRegistry } from '../../partition/registry.ts'
+import { deposedOf } from '../deposed-leaders.ts'
 import { type UnknownEnds, waitMs, whenCommitted } from './committed-end.ts'
 import { DEBUGGING_REPLICA_ID } from './read-replicas.ts'
 
@@ -111,29 +112,6 @@ function* ledPartitions(
       const partition = registry.get(name, partitionIndex)
       if (partition?.replica.answersAsLeader && matches(timestamp)) yield partition
     }
-}
-
-const NONE: ReadonlySet<Partition> = new Set()
-
-/**
- * The partitions that others have come to lead, though this broker may not have heard of it: of those that are led here all that anybody
- * was told before the question is known now (the read barrier, Raft §8).
- */
-async function deposedOf(partitions: readonly Partition[]): Promise<ReadonlySet<Partition>> {
-  const deposed = new Set<Partition>()
-  const asking: Promise<void>[] = []
-  for (const partition of partitions) {
-    const leads = partition.replica.confirmLeadership()
-    if (leads !== null)
-      asking.push(
-        leads.then((isLeading) => {
-          if (!isLeading) deposed.add(partition)
-        }),
-      )
-  }
-  if (asking.length === 0) return NONE
-  await Promise.all(asking)
-  return deposed
 }
 
 /** Waits until a leader change cannot undo the log start offsets. Resolves to the error codes of those that failed. */

@@ -8,6 +8,7 @@ import {
 import type { Handler } from '../../net/handler.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { NO_EPOCH } from '../../partition/replica.ts'
+import { deposedOf } from '../deposed-leaders.ts'
 import { namedOnce } from '../in-turns.ts'
 import type { TransactionApiPorts } from './ports.ts'
 
@@ -33,12 +34,19 @@ export function describeProducersHandler(ports: TransactionApiPorts): Handler<'D
       ({ name }) => name,
       ({ partitionIndexes }) => partitionIndexes,
     )
+    const requested: (Partition | undefined)[] = []
+    for (const [name, indexes] of named) {
+      for (const index of indexes) requested.push(ports.partitions.get(name, index))
+      if (turn.isOver) await turn.next()
+    }
+    const deposed = await deposedOf(requested)
     const topics: DescribeProducersResponseTopic[] = []
     let room = PRODUCERS_MAX
     for (const [name, indexes] of named) {
       const partitions: Described[] = []
       for (const index of indexes) {
-        const described = room > 0 ? await describe(ports, name, index, turn) : refused(index, TOO_MANY)
+        const described =
+          room > 0 ? await describe(ports, name, index, deposed, turn) : refused(index, TOO_MANY)
         room -= described.activeProducers.length
         partitions.push(described)
         if (turn.isOver) await turn.next()
@@ -55,6 +63,7 @@ async function describe(
   { partitions }: TransactionApiPorts,
   topic: string,
   partitionIndex: number,
+  deposed: ReadonlySet<Partition>,
   turn: Turn,
 ): Promise<Described> {
   const described = { ...defaultDescribeProducersResponseTopicPartition(), partitionIndex }
@@ -62,6 +71,10 @@ async function describe(
   const errorCode = partition?.replica.checkReader(NO_EPOCH) ?? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
   if (partition === undefined || errorCode !== 0)
     return { ...described, errorCode, errorMessage: errorMessage(errorCode) }
+  if (deposed.has(partition)) {
+    const notLeader = ERROR_CODES.NOT_LEADER_OR_FOLLOWER
+    return { ...described, errorCode: notLeader, errorMessage: errorMessage(notLeader) }
+  }
   return { ...described, activeProducers: await producersOf(partition, turn) }
 }
 

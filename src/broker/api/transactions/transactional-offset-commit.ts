@@ -68,10 +68,12 @@ async function commit(
   const partition = index === null ? undefined : ports.partitions.get(OFFSETS_TOPIC, index)
   if (partition === undefined) return ERROR_CODES.COORDINATOR_NOT_AVAILABLE
   const { producerId, producerEpoch } = request
+  const { leaderEpoch } = partition.replica
   const admission = partition.admissions.begin(producerId, producerEpoch, false)
   try {
     const error = await admit(ports, request, partition, apiVersion)
     if (error !== 'NONE') return errorCodeOf(error, apiVersion)
+    if (partition.replica.checkLeader(leaderEpoch) !== 0) return ERROR_CODES.NOT_COORDINATOR
     // What ended the transaction while the coordinator was asked must not be followed by its offsets.
     const isOpen = partition.producers.isInTransaction(producerId, producerEpoch)
     if (!isOpen && !partition.admissions.isValid(admission)) return ERROR_CODES.INVALID_TXN_STATE

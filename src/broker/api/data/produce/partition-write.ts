@@ -2,7 +2,7 @@ import { ERROR_CODES } from '../../../../protocol/error-codes.ts'
 import { batchProducerId, type Compression } from '../../../../protocol/record-batch.ts'
 import type { Admission } from '../../../partition/admissions.ts'
 import type { Partition } from '../../../partition/partition.ts'
-import type { JudgedBatch } from '../../../partition/record-verdicts.ts'
+import type { BatchRefusal, JudgedBatch } from '../../../partition/record-verdicts.ts'
 import { queuedMessage } from '../../../partition/refusal-messages.ts'
 import type { OffsetWaiter } from '../../../partition/waiters.ts'
 import type { PartitionResponse, ProduceAnswer } from './produce-answer.ts'
@@ -13,6 +13,12 @@ const BY_THE_LOG: ReadonlySet<number> = new Set([
   ERROR_CODES.INVALID_PRODUCER_EPOCH,
   ERROR_CODES.INVALID_TXN_STATE,
 ])
+
+const LEADER_CHANGED: BatchRefusal = {
+  errorCode: ERROR_CODES.NOT_LEADER_OR_FOLLOWER,
+  message: 'the leader of the partition changed while the request was being processed',
+  recordErrors: [],
+}
 
 /** Why a batch is not appended, as its producer hears it. */
 export interface ProduceRefusal {
@@ -33,6 +39,8 @@ export class PartitionWrite implements OffsetWaiter {
   admission: Admission | null = null
   readonly #response: PartitionResponse
   readonly #answer: ProduceAnswer
+  /** The leader epoch in which the request arrived; null if this broker did not lead the partition then. */
+  readonly #leaderEpoch: number | null
   #endOffset = -1
 
   constructor(
@@ -47,6 +55,7 @@ export class PartitionWrite implements OffsetWaiter {
     this.codec = codec
     this.#response = response
     this.#answer = answer
+    this.#leaderEpoch = partition.replica.answersAsLeader ? partition.replica.leaderEpoch : null
   }
 
   get isRefused(): boolean {
@@ -65,7 +74,11 @@ export class PartitionWrite implements OffsetWaiter {
     const response = this.#response
     const { partition } = this
     const { acknowledgement, timeoutMs } = this.#answer
-    const appended = partition.append(this.batch, acknowledgement, this.judged, this.admission)
+    // Checks made while the request waited hold for one leadership only. The producer retries, and they are made again.
+    const isStale = partition.replica.leaderEpoch !== this.#leaderEpoch
+    const appended = isStale
+      ? (partition.refusal(acknowledgement) ?? LEADER_CHANGED)
+      : partition.append(this.batch, acknowledgement, this.judged, this.admission)
     response.logStartOffset = partition.replica.reportedStartOffset
     if (!('endOffset' in appended)) {
       if (appended.answered !== undefined) return appended.answered

@@ -47,6 +47,7 @@ function start(config: TopicConfig = CONFIG, { appendMs = 0, partitionCount = 5 
       return { errorCode: 0, baseOffset: 0, endOffset: 1, logAppendTimeMs: -1 }
     },
     replica: {
+      answersAsLeader: true,
       whenReached: (_: unknown, _end: number, _ms: number, waiter: { reached(errorCode: number): void }) =>
         waiter.reached(0),
     },

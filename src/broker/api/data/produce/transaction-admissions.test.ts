@@ -134,6 +134,20 @@ describe('the first write of a transaction to a partition', () => {
     expect((await late)[0]).not.toBe('NONE')
   })
 
+  it('is rejected with a retriable error if the leader changed while the coordinator verified it', async () => {
+    const { asked, produce, partition } = await start()
+    const late = produce(0)
+    partition.replica.consensus.stepDown()
+    partition.replica.consensus.stand()
+    await until(() => partition.replica.isLed)
+    expect(partition.admissions.count).toBe(0)
+    asked[0]!.answer(YES)
+    expect(await late).toEqual(['NOT_LEADER_OR_FOLLOWER', -1])
+    const retried = produce(0)
+    asked[1]!.answer(YES)
+    expect(await retried).toEqual(['NONE', 0])
+  })
+
   it('G11: is asked for again in the next transaction', async () => {
     const { asked, produce, partition, marker } = await start()
     const first = produce(0)
