@@ -1,4 +1,5 @@
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { TopicDeletions } from '../../src/broker/metadata/topic-deletions.ts'
 import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import { batchOf, fetchOne, produce } from '../support/data-requests.ts'
 import { MemoryBroker } from '../support/memory-broker.ts'
@@ -23,6 +24,9 @@ async function copiedDirectory(partitions: number): Promise<MemoryFileSystem> {
 
 it('a directory that was copied here is taken over also where the first start was killed on the way', async () => {
   const copy = await copiedDirectory(2)
+  // A copied log must not be taken for a topic whose deletion the metadata no longer lists.
+  const isComplete = vi.spyOn(TopicDeletions.prototype, 'isComplete', 'get').mockReturnValue(false)
+  onTestFinished(() => isComplete.mockRestore())
   copy.delay = ({ kind, path }) =>
     kind === 'write' && path.startsWith('/data/__millrace_metadata-0/')
       ? new Promise(() => {})

@@ -1,5 +1,6 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { ZERO_UUID } from '../../src/base/uuid.ts'
+import { TopicDeletions } from '../../src/broker/metadata/topic-deletions.ts'
 import {
   defaultOffsetCommitRequest,
   defaultOffsetCommitRequestTopicPartition,
@@ -20,7 +21,10 @@ beforeEach(async () => {
   await produce(client, 'gone', batchOf(['old']))
 })
 
-afterEach(() => broker.stop())
+afterEach(() => {
+  vi.restoreAllMocks()
+  return broker.stop()
+})
 
 /** Deletes the topic on a disk that never comes to its files. */
 async function deleteUndone(): Promise<void> {
@@ -71,6 +75,16 @@ describe('a broker that was killed before it forgot what groups had committed in
     expect(await committed()).toEqual(['there'])
   })
 
+  it('does not pass the offsets on to a topic that was re-created before the kill', async () => {
+    await commitIn('gone')
+    broker.fileSystem.delay = ({ kind, path }) =>
+      kind === 'write' && path.includes('/__consumer_offsets-') ? new Promise(() => {}) : Promise.resolve()
+    await client.call('DeleteTopics', 5, { topics: [], topicNames: ['gone'], timeoutMs: 10_000 })
+    await broker.createTopic(client, 'gone')
+    await killed()
+    expect(await committed()).toEqual([])
+  })
+
   it('keeps what was committed in one that has its name by now', async () => {
     await client.call('DeleteTopics', 5, { topics: [], topicNames: ['gone'], timeoutMs: 10_000 })
     await broker.createTopic(client, 'gone')
@@ -88,6 +102,14 @@ describe('a broker that was killed before it came to the files of a deleted topi
     await broker.createTopic(client, 'gone')
     expect((await fetchOne(client, 'gone', { fetchOffset: 0 })).highWatermark).toBe(0)
     expect((await produce(client, 'gone', batchOf(['new']))).baseOffset).toBe(0)
+  })
+
+  it('removes them even if the metadata no longer lists the deletion', async () => {
+    await deleteUndone()
+    vi.spyOn(TopicDeletions.prototype, 'apply').mockReturnValue()
+    vi.spyOn(TopicDeletions.prototype, 'isComplete', 'get').mockReturnValue(false)
+    await killed()
+    expect(await broker.fileSystem.list('/data')).not.toContain('gone-0')
   })
 
   it('starts also where the name has been taken again, with nothing in it', async () => {

@@ -88,6 +88,7 @@ export class Topics {
       sourceTopics: {
         find: (name) => this.#find(name),
         follow: (source, offset) => this.#follow(process, source, offset),
+        passBarrier: async () => true,
         offsetAt: async () => null,
         endOf: () => Promise.resolve(null),
         read: () => Promise.resolve(null),
@@ -95,6 +96,7 @@ export class Topics {
       lookups: {
         find: (source, offsets) => this.#lookFor(process, source, offsets),
         configOf: (topicId) => (this.logOf({ topicId, partition: 0 }) === undefined ? null : ({} as never)),
+        passBarrier: async () => true,
         makeTopic: (name) =>
           process.setTimer(this.#chance.below(50), () => {
             if (!this.isFull && !this.byName.has(name)) this.make(name, 1)

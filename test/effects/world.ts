@@ -141,7 +141,8 @@ export class World {
       routeOf: (_topic, record) =>
         this.topics.routeOf(record, !this.network.isCalm && this.topics.hasOlder && this.chance.is(0.1)),
       targets: this.#newTargets(),
-      isDeleted: (topicId) => this.topics.all.some(({ id, isGone }) => isGone && id.topicId === topicId),
+      isDeleted: async (topicId) =>
+        this.topics.all.some(({ id, isGone }) => isGone && id.topicId === topicId),
       agendas: plainAgendas(this.clock),
       environment: this.clock,
       logger: silentLogger,

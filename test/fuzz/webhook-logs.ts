@@ -133,6 +133,7 @@ async function served(machine: WebhookMachine): Promise<ReadonlyMap<string, Read
           : new Promise(() => {}),
       read: async () => null,
       endOf: async () => null,
+      passBarrier: async () => true,
       offsetAt: async () => null,
     },
     lookups: {
@@ -141,6 +142,7 @@ async function served(machine: WebhookMachine): Promise<ReadonlyMap<string, Read
         endOffset: RECORDS,
       }),
       configOf: () => null,
+      passBarrier: async () => true,
       makeTopic() {},
     },
     sender: {

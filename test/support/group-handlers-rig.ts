@@ -29,6 +29,7 @@ export class GroupHandlersRig {
     this.ensureTopic = () => this.lead()
     this.coordinator = new GroupCoordinator({
       topic: { ensure: () => this.ensureTopic(), partitionCount: () => this.#partitionCount },
+      topics: { idOf: (name) => (name === 't' ? TOPIC_ID : null), passBarrier: async () => true },
       config: GROUP_CONFIG_DEFAULTS,
       environment: this.environment,
       logger: silentLogger,

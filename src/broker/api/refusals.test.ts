@@ -15,8 +15,10 @@ import { GroupCoordinator } from '../coordinator/group-coordinator.ts'
 import { GROUP_CONFIG_DEFAULTS } from '../coordinator/groups/group-config.ts'
 import { TransactionCoordinator } from '../coordinator/transaction-coordinator.ts'
 import { TRANSACTION_CONFIG_DEFAULTS } from '../coordinator/transactions/transaction-config.ts'
+import { MetadataState } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { ProducerIdBlocks } from '../metadata/producer-id-blocks.ts'
+import { ReadBarrier } from '../metadata/read-barrier.ts'
 import type { Handler } from '../net/handler.ts'
 import { Admissions } from '../partition/admissions.ts'
 import { BatchThreads } from '../partition/batch-threads.ts'
@@ -57,7 +59,12 @@ const common = { topic, environment, logger: silentLogger, batchBytesMax: NEVER 
 /** The handlers over coordinators that refuse all that they are asked. */
 function refusing(refused: Refusal) {
   const refusal = () => Promise.resolve({ refused })
-  const groups = new GroupCoordinator({ ...common, config: GROUP_CONFIG_DEFAULTS })
+  const groups = new GroupCoordinator({
+    ...common,
+    topics: { idOf: () => ZERO_UUID, passBarrier: async () => true },
+    config: GROUP_CONFIG_DEFAULTS,
+  })
+  const barrier = new ReadBarrier(new MetadataState('cluster', 1), environment, null)
   const each = (ids: readonly string[]) => Promise.resolve(new Map(ids.map((id) => [id, { refused }])))
   Object.assign(groups, { submit: refusal, listGroups: refusal, describeGroups: each, deleteGroups: each })
   Object.assign(groups.host, { endTransaction: refusal })
@@ -80,7 +87,7 @@ function refusing(refused: Refusal) {
   } as unknown as PartitionRegistry
   const transactions = new TransactionCoordinator({
     ...common,
-    targets: new TransactionPartitions(registry, groups, null),
+    targets: new TransactionPartitions(registry, groups, null, barrier),
     config: TRANSACTION_CONFIG_DEFAULTS,
     verifies: () => true,
     nextProducerId: () => Promise.resolve(null),
@@ -100,7 +107,7 @@ function refusing(refused: Refusal) {
       environment,
       transactions,
       groups,
-      targets: new TransactionPartitions(registry, groups, null),
+      targets: new TransactionPartitions(registry, groups, null, barrier),
       topics,
       partitions: registry,
     }),

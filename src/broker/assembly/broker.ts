@@ -38,7 +38,7 @@ import { openPeerGate } from './encryption.ts'
 import { LimitPorts } from './limit-ports.ts'
 import { openListeners } from './listeners.ts'
 import { logFileSlots } from './log-file-slots.ts'
-import { adoptFound, openMetadata } from './metadata-log.ts'
+import { openMetadata, reconcileLogs } from './metadata-log.ts'
 import type { Observation } from './observation.ts'
 import { ownSender, type SendingSettings } from './own-sender.ts'
 import { openQuotas, type Quotas } from './quotas.ts'
@@ -333,15 +333,10 @@ async function compose(
   const metadata = await openMetadata(settings, directory, registry, defaults, cluster)
   const claims = receiveClaims(settings, cluster, metadata)
   registry.know(metadata.image)
-  await adoptFound(directory, metadata, logger)
   const localTopics = new LocalTopics({ registry, metadata, environment, logger })
-  const deleted = metadata.takeDeletedTopics()
-  await localTopics.start(deleted)
+  await localTopics.start(await reconcileLogs(settings, directory, metadata))
   const calls = cluster.member === null ? null : new LeaderCalls(cluster.member.peers, registry)
   const coordinators = await openCoordinators(settings, { metadata, registry, localTopics, calls }, defaults)
-  // The process before may have ended before it came to what groups have committed in them.
-  const gone = [...deleted.values()].filter((name) => !metadata.image.topics.has(name))
-  coordinators.coordinator.topicsDeleted(new Set(gone))
   const batchThreads = new BatchThreads()
   const quotas = openQuotas(settings, metadata, cluster.member)
   const { producerIds } = coordinators

@@ -2,7 +2,6 @@ import type { InternalTopic } from '../../machine/internal-topic.ts'
 import type { MachineLog } from '../../machine/machine-log.ts'
 import type { LeaderCalls } from '../cluster/leader-calls.ts'
 import type { InternalTopicShape } from '../metadata/internal-topics.ts'
-import { NO_CHANGE } from '../metadata/metadata-command.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { LocalTopics } from '../partition/local-topics.ts'
 import { MachinePartition } from '../partition/machine-partition.ts'
@@ -68,8 +67,8 @@ export class CoordinatorPartitions implements InternalTopic {
     return this.#ensuring
   }
 
-  async catchUp(): Promise<boolean> {
-    return !('refused' in (await this.#metadata.submit(NO_CHANGE)))
+  catchUp(): Promise<boolean> {
+    return this.#metadata.barrier.pass()
   }
 
   askElsewhere(partition: number, request: unknown): Promise<unknown> | null {

@@ -47,18 +47,22 @@ export async function openCoordinators(
   })
   const coordinator = new GroupCoordinator({
     topic: offsetsTopic,
+    topics: {
+      idOf: (name) => metadata.image.topics.get(name)?.id ?? null,
+      passBarrier: () => metadata.barrier.pass(),
+    },
     config: groupConfigOf(options),
     environment,
     logger,
     batchBytesMax: defaults.messageBytesMax,
     commitTimeoutMs: options.get('offsets.commit.timeout.ms'),
   })
-  await offsetsTopic.serve(coordinator.host)
   metadata.subscribe((change) => {
-    if (change.kind === 'topic-deleted') coordinator.topicsDeleted(new Set([change.topic.name]))
+    if (change.kind === 'topic-deleted') coordinator.topicDeleted(change.topic.name, change.topic.id)
   })
+  await offsetsTopic.serve(coordinator.host)
   const producerIds = new ProducerIdBlocks(metadata)
-  const targets = new TransactionPartitions(registry, coordinator, calls)
+  const targets = new TransactionPartitions(registry, coordinator, calls, metadata.barrier)
   const transactionTopic = new CoordinatorPartitions({
     topic: TRANSACTION_TOPIC,
     metadata,

@@ -70,8 +70,10 @@ export class EffectPartitions implements EffectTargets {
 
   async #deliverHere({ topicId, partition: index }: PartitionId, batch: Buffer): Promise<Delivery> {
     const partition = this.#registry.getById(topicId, index)
-    if (partition === undefined)
-      return this.#metadata.image.topicsById.has(topicId) ? UNAVAILABLE : { kind: 'gone' }
+    if (partition === undefined) {
+      const isDeleted = await this.#metadata.barrier.isAbsent((image) => image.topicsById.get(topicId))
+      return isDeleted === true ? { kind: 'gone' } : UNAVAILABLE
+    }
     if (partition.replica.checkLeader(NO_EPOCH) !== 0) return UNAVAILABLE
     const verdict = partition.producers.check(batch, 0, true)
     switch (verdict.kind) {

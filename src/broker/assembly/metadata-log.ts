@@ -1,11 +1,15 @@
 import type { Logger } from '../../base/logger.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../base/replica-id.ts'
+import type { Uuid } from '../../base/uuid.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
+import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
+import { readRecoveries } from '../../storage/inspection/unsafe-recovery.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { ClusterMember } from '../cluster/cluster-member.ts'
 import { knownBrokers } from '../cluster/known-brokers.ts'
 import { KAFKA_METADATA_TOPIC, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
 import { LevelDuties } from '../metadata/level-duties.ts'
+import type { FoundTopic } from '../metadata/metadata-command.ts'
 import { MetadataNode } from '../metadata/metadata-node.ts'
 import { KEEPS_ALL, type TopicConfig } from '../options/topic-config.ts'
 import { MachinePartition } from '../partition/machine-partition.ts'
@@ -89,27 +93,51 @@ function selfIn(directory: DataDirectory, nodeId: number): ReplicaId {
 }
 
 /**
- * Adopts topics whose logs were put into the directory from elsewhere (a copy of Kafka's): those that the metadata know
- * nothing of, nor that they were deleted. Not only what this start has found: one before may have been killed in between.
+ * Reconciles the data directory with the metadata at startup. Imports topics that were copied here, such as from Kafka,
+ * and returns the IDs of the topics that the cluster has or once had. Registration has acted as a read barrier, so
+ * any of them that the image lacks was deleted.
  */
-export async function adoptFound(
+export async function reconcileLogs(
+  { fileSystem = nodeFileSystem, logger }: BrokerSettings,
   directory: DataDirectory,
+  metadata: MetadataNode,
+): Promise<ReadonlySet<Uuid>> {
+  const deletions = metadata.takeDeletions()
+  const unknown = [...directory.logs.values()].filter(
+    ({ topic, topicId }) =>
+      topic !== METADATA_TOPIC && topic !== KAFKA_METADATA_TOPIC && !metadata.image.topicsById.has(topicId),
+  )
+  const owned = new Set(metadata.image.topicsById.keys())
+  if (unknown.length === 0) return owned
+  // After an unsafe recovery, the metadata may lack topics that were never deleted.
+  const recoveries = await readRecoveries(fileSystem, directory.path)
+  const mayHaveMissedDeletions = !deletions.isComplete && recoveries.every(({ isTold }) => isTold)
+  const copied = new Set<Log | undefined>()
+  for (const { topic, partition, outcome } of directory.reports)
+    if (outcome === 'adopted') copied.add(directory.get(topic, partition))
+  const found = new Map<string, FoundTopic>()
+  for (const log of unknown) {
+    const { topic: name, topicId: id, partition } = log
+    const wasDeleted = deletions.names.has(id) || (mayHaveMissedDeletions && wasRegistered(log))
+    const partitionCount = Math.max(found.get(name)?.partitionCount ?? 0, partition + 1)
+    if (wasDeleted && !copied.has(log)) owned.add(id)
+    else found.set(name, { name, id: found.get(name)?.id ?? id, partitionCount })
+  }
+  await importTopics([...found.values()], metadata, logger)
+  return owned
+}
+
+/** Returns whether the log's topic has been in this cluster's metadata. A copied log names no replica until it is imported. */
+function wasRegistered({ replica }: Log): boolean {
+  return replica.id !== '' || replica.marks.last().voters.length > 0
+}
+
+async function importTopics(
+  topics: readonly FoundTopic[],
   metadata: MetadataNode,
   logger: Logger,
 ): Promise<void> {
-  const found = new Map<string, { name: string; id: Log['topicId']; partitionCount: number }>()
-  const isNew = new Set<string>()
-  for (const { topic, partition, outcome } of directory.reports)
-    if (outcome === 'adopted') isNew.add(`${topic}-${partition}`)
-  for (const [name, { topic, partition, topicId }] of directory.logs) {
-    if (topic === METADATA_TOPIC || topic === KAFKA_METADATA_TOPIC) continue
-    if (metadata.image.topicsById.has(topicId) || (metadata.wasDeleted(topicId) && !isNew.has(name))) continue
-    const known = found.get(topic) ?? { name: topic, id: topicId, partitionCount: 0 }
-    known.partitionCount = Math.max(known.partitionCount, partition + 1)
-    found.set(topic, known)
-  }
-  if (found.size === 0) return
-  const topics = [...found.values()]
+  if (topics.length === 0) return
   const outcomes = await metadata.adoptTopics(topics)
   for (const [index, { name, partitionCount }] of topics.entries())
     logger.info('importing a topic found in the data directory', {

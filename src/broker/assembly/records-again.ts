@@ -64,6 +64,7 @@ export class RecordsAgain {
         const topic = this.#metadata.image.topicsById.get(topicId)
         return topic === undefined ? null : sourceConfigOf(topic.configs)
       },
+      passBarrier: () => this.#metadata.barrier.pass(),
       makeTopic: (name) => {
         const nextMs = this.#madeNextMs.get(name) ?? 0
         if (this.#environment.monotonicMs() < nextMs || this.#metadata.image.topics.has(name)) return

@@ -62,12 +62,12 @@ export class Systems {
     const ends = new SourceEnds(hosting)
     const pages = new SourcePages(hosting)
     const lookups = new RecordsAgain(hosting)
-    for (const system of systems) await opened.#add(system, hosting, { ends, pages, lookups })
     const { metadata } = hosting
     metadata.subscribe((change) => {
       if (change.kind !== 'topic-deleted') return
       for (const host of opened.hosts.values()) host.topicDeleted(change.topic.id)
     })
+    for (const system of systems) await opened.#add(system, hosting, { ends, pages, lookups })
     return opened
   }
 
@@ -89,10 +89,11 @@ export class Systems {
       targets: new EffectPartitions({ metadata, registry, producerIds, calls }),
       sourceTopics: {
         ...ends.of(system.hasWorkers ? anySource(system) : system.sources),
+        passBarrier: () => metadata.barrier.pass(),
         read: (source, offset) => pages.read(source, offset),
         follow: (source, offset) => pages.follow(source, offset),
       },
-      isDeleted: (topicId) => !metadata.image.topicsById.has(topicId),
+      isDeleted: (topicId) => metadata.barrier.isAbsent((image) => image.topicsById.get(topicId)),
       agendas: this.#moments,
       lookups: lookups.of(system),
       tokensOf: (lock) => registry.tokensOf(lock),
@@ -101,8 +102,8 @@ export class Systems {
       logger,
       batchBytesMax: SYSTEM_BATCH_BYTES_MAX,
     })
-    await topic.serve(open)
     this.hosts.set(system.name, open)
+    await topic.serve(open)
     if (system.hasWorkers) this.#awaited.push(new AwaitedRecords(open, environment))
     if (system.sources === null) return
     const readers = new SourceReaders(open, topic, system.sources, hosting)

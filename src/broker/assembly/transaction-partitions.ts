@@ -3,6 +3,8 @@ import type { LeaderCalls } from '../cluster/leader-calls.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
 import type { MarkerTargets, TransactionMarker } from '../coordinator/transactions/completions.ts'
 import { OFFSETS_TOPIC } from '../metadata/internal-topics.ts'
+import type { ReadBarrier } from '../metadata/read-barrier.ts'
+import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/registry.ts'
 import { flag, objectOf, whole } from '../peers/shapes.ts'
 
@@ -24,8 +26,15 @@ export class TransactionPartitions implements MarkerTargets {
   readonly #registry: PartitionRegistry
   readonly #groups: GroupCoordinator
   readonly #calls: LeaderCalls | null
+  readonly #barrier: ReadBarrier
 
-  constructor(registry: PartitionRegistry, groups: GroupCoordinator, calls: LeaderCalls | null) {
+  constructor(
+    registry: PartitionRegistry,
+    groups: GroupCoordinator,
+    calls: LeaderCalls | null,
+    barrier: ReadBarrier,
+  ) {
+    this.#barrier = barrier
     this.#registry = registry
     this.#groups = groups
     this.#calls = calls
@@ -43,7 +52,10 @@ export class TransactionPartitions implements MarkerTargets {
     // No transaction writes to the log of a machine but with groups' offsets, and nobody else may.
     const isOfMachine = topic !== OFFSETS_TOPIC && this.#registry.isInternal(topic)
     if (isOfMachine) return 'UNKNOWN_TOPIC_OR_PARTITION'
-    if (partition === undefined) return errorName(this.#registry.absence(topic, index))
+    if (partition === undefined) {
+      const isDeleted = await this.#barrier.isAbsent((image) => image.topics.get(topic)?.partitions[index])
+      return isDeleted === true ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'NOT_LEADER_OR_FOLLOWER'
+    }
     if (topic === OFFSETS_TOPIC) {
       const errorCode = partition.checkMarker(marker)
       if (errorCode !== 0) return errorName(errorCode)
@@ -52,6 +64,8 @@ export class TransactionPartitions implements MarkerTargets {
       const refused = await this.#groups.host.endTransaction(index, producer, coordinatorEpoch, isCommit)
       return refused === null ? 'NONE' : 'COORDINATOR_NOT_AVAILABLE'
     }
+    const isExpected = partition.producers.hasOpenTransaction(marker.producerId)
+    if (!isExpected && !(await this.#isCurrent(partition))) return 'NOT_LEADER_OR_FOLLOWER'
     const appended = partition.appendMarker(marker)
     if (!('endOffset' in appended)) return errorName(appended.errorCode)
     return new Promise((resolve) => {
@@ -59,5 +73,14 @@ export class TransactionPartitions implements MarkerTargets {
         reached: (errorCode) => resolve(errorName(errorCode)),
       })
     })
+  }
+
+  /**
+   * Confirms that the partition's topic has not been replaced. Transactions name topics without their IDs, so a marker
+   * that finds no open transaction may be meant for a newer topic of the same name that this broker does not know yet.
+   */
+  async #isCurrent(partition: Partition): Promise<boolean> {
+    if (!partition.replica.isLed || !(await this.#barrier.pass())) return false
+    return this.#registry.get(partition.topic, partition.index) === partition
   }
 }

@@ -53,6 +53,7 @@ function startHousekeeping(
     intervalMs: options.get('log.retention.check.interval.ms'),
     producerExpirationMs: dynamicNumber('producer.id.expiration.ms', options, metadata),
     neededFrom: (partition) => systems?.neededFrom(partition) ?? null,
+    passBarrier: () => metadata.barrier.pass(),
     isRoomLow: () => health.room !== 'ample',
   })
   housekeeping.start()
@@ -69,6 +70,7 @@ function startCompactor(
     logger,
     settings: () => cleanerSettingsOf(options, metadata.image.dynamicConfigs),
     keepCleanedEnds: () => directory.keepCleanedEnds(),
+    passBarrier: () => metadata.barrier.pass(),
     // Only machines write to internal topics.
     neededFrom: (partition) =>
       registry.isInternal(partition.topic) ? null : (systems?.compactedTo(partition) ?? null),

@@ -4,6 +4,7 @@ import { MemoryMachineLog } from '../../../test/support/memory-machine-log.ts'
 import { nextTurn } from '../../../test/support/turns.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
+import { ZERO_UUID } from '../../base/uuid.ts'
 import { LogLackError } from '../../machine/machine-log.ts'
 import { GroupCoordinator } from './group-coordinator.ts'
 import { GROUP_CONFIG_DEFAULTS } from './groups/group-config.ts'
@@ -12,6 +13,7 @@ function coordinated(partitionCount = 3) {
   const environment = new ManualEnvironment()
   const coordinator = new GroupCoordinator({
     topic: { ensure: () => Promise.resolve(true), partitionCount: () => partitionCount },
+    topics: { idOf: () => ZERO_UUID, passBarrier: async () => true },
     config: GROUP_CONFIG_DEFAULTS,
     environment,
     logger: silentLogger,
@@ -69,7 +71,7 @@ test.each([
   await coordinator.submit<'commit'>(commitOf({ offsets: [offsetOf(0, 1), offsetOf(0, 2, { topic: 'u' })] }))
   if (how === 'refuse') log.refuse('unavailable')
   else log.appendError = new Error('no space')
-  coordinator.topicsDeleted(new Set(['t']))
+  coordinator.topicDeleted('t', ZERO_UUID)
   await nextTurn()
   log.refuse(null)
   log.appendError = null
@@ -92,7 +94,7 @@ test('a deletion that is made up for spares what was committed since in another 
   await coordinator.host.lead(0, log)
   await coordinator.submit<'commit'>(commitOf({ offsets: [offsetOf(0, 1), offsetOf(1, 1)] }))
   log.refuse('unavailable')
-  coordinator.topicsDeleted(new Set(['t']))
+  coordinator.topicDeleted('t', ZERO_UUID)
   await nextTurn()
   log.refuse(null)
   environment.advance(500)

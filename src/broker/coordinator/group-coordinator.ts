@@ -2,27 +2,41 @@ import { assert } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { Turn } from '../../base/turn.ts'
+import { type Uuid, ZERO_UUID } from '../../base/uuid.ts'
 import type { Refused } from '../../machine/answers.ts'
 import { MachineHost } from '../../machine/host.ts'
 import type { InternalTopic } from '../../machine/internal-topic.ts'
 import type { Caller } from '../../machine/runtime.ts'
+import { findUnknownTopics } from './groups/deleted-topics.ts'
 import type { Group } from './groups/group.ts'
 import { groupCodec } from './groups/group-codec.ts'
 import type { GroupConfig } from './groups/group-config.ts'
 import { GroupMachine } from './groups/group-machine.ts'
 import { GroupMemory } from './groups/group-memory.ts'
 import type {
+  DeletedTopics,
   DeleteGroupsReply,
   DescribeGroupsReply,
+  FetchOffsetsCommand,
+  FetchOffsetsReply,
   GroupCommand,
   GroupEvent,
   GroupReply,
   GroupRequests,
   ListGroupsReply,
+  TopicIdOf,
 } from './groups/group-types.ts'
+
+/** The topics in this broker's metadata image. */
+interface KnownTopics {
+  readonly idOf: TopicIdOf
+  /** See `ReadBarrier.pass`. */
+  passBarrier(): Promise<boolean>
+}
 
 interface GroupCoordinatorOptions {
   readonly topic: InternalTopic
+  readonly topics: KnownTopics
   readonly config: GroupConfig
   readonly environment: Environment
   readonly logger: Logger
@@ -43,21 +57,28 @@ const DELETION_RETRY_MS = 1_000
 /** The group coordinator, for the partitions of __consumer_offsets that this broker leads: one machine each. */
 export class GroupCoordinator {
   readonly #environment: Environment
+  readonly #topics: KnownTopics
   readonly host: MachineHost<GroupCommand, GroupEvent, GroupReply, never, GroupMachine>
   /** The memory account of all groups, whichever partition they are in. */
   readonly memory: GroupMemory
 
   constructor(options: GroupCoordinatorOptions) {
-    const { config, ...common } = options
+    const { config, topics, ...common } = options
+    this.#topics = topics
     this.#environment = options.environment
     this.memory = GroupMemory.of(config.memoryBytesMax)
     this.host = new MachineHost({
       ...common,
       name: 'group coordinator',
       codec: groupCodec,
-      begin: () => {
+      begin: (_epoch, _runtime, partition) => {
         const machine = new GroupMachine(config, this.memory)
-        return { machine, close: () => machine.close() }
+        let isClosed = false
+        const close = (): void => {
+          isClosed = true
+          machine.close()
+        }
+        return { machine, serves: () => void this.#deleteOrphans(partition, machine, () => isClosed), close }
       },
     })
   }
@@ -76,6 +97,16 @@ export class GroupCoordinator {
     return this.host.submit(command.groupId, command, caller) as Promise<
       GroupRequests[Kind]['reply'] | Refused
     >
+  }
+
+  /**
+   * Returns a group's committed offsets, without those of deleted topics. A consumer that resumed from the offset of a
+   * topic's predecessor would skip records, so the request is rejected unless the metadata is known to be current.
+   */
+  async fetchOffsets(command: FetchOffsetsCommand): Promise<FetchOffsetsReply | Refused> {
+    if (!this.host.leads(command.groupId)) return this.submit<'fetch-offsets'>(command)
+    if (!(await this.#topics.passBarrier())) return { refused: 'loading' }
+    return this.submit<'fetch-offsets'>({ ...command, topicIdOf: this.#topics.idOf })
   }
 
   /** Every group of the partitions led here; refused where one of them can't say. */
@@ -108,17 +139,38 @@ export class GroupCoordinator {
     })
   }
 
-  /** Topics are gone: their offsets go too, in every partition, now or as soon as it takes commands. */
-  topicsDeleted(topics: ReadonlySet<string>): void {
-    if (topics.size === 0) return
+  /** Deletes the offsets of a deleted topic in every partition led here, as soon as the partition accepts commands. */
+  topicDeleted(name: string, id: Uuid): void {
+    const topics = new Map([[name, new Set([id, ZERO_UUID])]])
     for (const partition of this.host.partitions) this.#deleteOffsets(partition, topics)
+  }
+
+  /** Deletes the offsets of topics whose deletion the partition's previous coordinator did not process. */
+  async #deleteOrphans(partition: number, machine: GroupMachine, isClosed: () => boolean): Promise<void> {
+    const { idOf, passBarrier } = this.#topics
+    const unknown = new Map<string, Set<Uuid>>()
+    const turn = new Turn(this.#environment)
+    for (const group of machine.groups.values()) {
+      findUnknownTopics(group, idOf, unknown)
+      if (turn.isOver) await turn.next()
+      if (isClosed()) return
+    }
+    if (unknown.size === 0) return
+    while (!(await passBarrier()) && !isClosed())
+      await new Promise<void>((resolve) => this.#environment.setTimer(DELETION_RETRY_MS, resolve))
+    if (isClosed()) return
+    for (const [topic, ids] of unknown) {
+      const currentId = idOf(topic)
+      if (currentId !== null) for (const id of [currentId, ZERO_UUID]) ids.delete(id)
+    }
+    this.#deleteOffsets(partition, unknown)
   }
 
   /**
    * Asks whoever leads the partition by then again, until it is done: a machine may have been dropped with the answer. There may be
    * other topics with the names by then, whose offsets stay.
    */
-  #deleteOffsets(partition: number, topics: ReadonlySet<string>, untilMs = Number.POSITIVE_INFINITY): void {
+  #deleteOffsets(partition: number, topics: DeletedTopics, untilMs = Number.POSITIVE_INFINITY): void {
     const environment = this.#environment
     const askedMs = Math.min(untilMs, environment.wallMs())
     void this.host.submitTo(partition, { kind: 'topics-deleted', topics, untilMs }).then((reply) => {

@@ -11,21 +11,24 @@ import { type TopicConfig, topicConfigOf } from '../options/topic-config.ts'
 import { type Endpoint, heardBrokers, type PeerAddress } from './broker-image.ts'
 import { OWN_RANGES } from './features.ts'
 import { differencesOf } from './image-differences.ts'
+import { ImageWaiters } from './image-waiters.ts'
 import { internalTopicShape } from './internal-topics.ts'
-import type {
-  CommandOf,
-  FoundTopic,
-  MetadataCommand,
-  MetadataOutcome,
-  MetadataReply,
-  OutcomeOf,
-  TopicCreation,
+import {
+  type CommandOf,
+  type FoundTopic,
+  type MetadataCommand,
+  type MetadataOutcome,
+  type MetadataReply,
+  NO_CHANGE,
+  type OutcomeOf,
+  type TopicCreation,
 } from './metadata-command.ts'
 import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'
 import { type MetadataChange, type MetadataImage, MetadataState, type TopicImage } from './metadata-image.ts'
 import { MetadataMachine } from './metadata-machine.ts'
 import { isGivingWay } from './metadata-voters.ts'
 import { NotAMemberError } from './not-a-member-error.ts'
+import { ReadBarrier } from './read-barrier.ts'
 import { ReleaseTooOldError } from './release-too-old-error.ts'
 import { TopicDeletions } from './topic-deletions.ts'
 
@@ -72,14 +75,6 @@ export interface MetadataLeader {
   shownBy(nodes: readonly number[], endOffset: number): Promise<void>
 }
 
-/** A caller who waits until the image shows the log up to an offset. */
-interface ImageWaiter {
-  readonly endOffset: number
-  readonly shown: () => void
-  /** It does not come to that, or takes too long. */
-  readonly givenUp: () => void
-}
-
 interface MetadataNodeOptions {
   readonly clusterId: string
   /** Of the data directory that the log is in. */
@@ -105,6 +100,7 @@ const NO_ADDRESSES: BrokerAddresses = { endpoints: [], peerAddress: null }
  * after its events are durable, the image shows them and everybody was told. One broker decides, the others follow its log.
  */
 export class MetadataNode {
+  readonly barrier: ReadBarrier
   readonly #image: MetadataState
   readonly #context: MetadataNodeOptions
   #leadership: Leadership<MetadataCommand, MetadataEvent, MetadataReply, never, MetadataMachine> | null = null
@@ -114,7 +110,9 @@ export class MetadataNode {
   #isBehind = false
   /** null: nobody asks any more. */
   #deletions: TopicDeletions | null = new TopicDeletions()
-  #waiting: ImageWaiter[] = []
+  readonly #waiters: ImageWaiters
+  /** The log of the loaded state machine, while this broker is the controller. */
+  #servedLog: LedMetadataLog | null = null
   readonly #subscribers = new Set<(change: MetadataChange) => void>()
   readonly #incarnation: Uuid
   #brokerEpoch = -1
@@ -126,6 +124,9 @@ export class MetadataNode {
     this.#context = options
     this.#image = new MetadataState(options.clusterId, options.options.nodeId)
     this.#incarnation = uuidFromRandom(options.environment.randomBytes(16))
+    this.#waiters = new ImageWaiters(options.environment)
+    const catchUp = async () => !('refused' in (await this.submit(NO_CHANGE)))
+    this.barrier = new ReadBarrier(this.#image, options.environment, options.elsewhere && catchUp)
   }
 
   get image(): MetadataImage {
@@ -164,7 +165,14 @@ export class MetadataNode {
       batchBytesMax: BATCH_BYTES_MAX,
       begin: () => {
         const machine = new MetadataMachine(clusterId, options, log.leaderEpoch)
-        return { machine, serves: () => this.#catchUp(machine, log.endOffset) }
+        const serves = (): void => {
+          this.#servedLog = log
+          this.#catchUp(machine, log.endOffset)
+        }
+        const close = (): void => {
+          this.#servedLog = null
+        }
+        return { machine, serves, close }
       },
       committed: {
         fromOffset: () => (this.#isBehind ? Number.POSITIVE_INFINITY : this.#shownEnd),
@@ -193,7 +201,7 @@ export class MetadataNode {
     if (this.#deletions !== null) this.#deletions = deletions
     this.#shownEnd = endOffset
     for (const change of changes) this.#tell(change)
-    this.#tellWaiting()
+    this.#waiters.reached(this.#shownEnd)
   }
 
   /** Shows committed events, behind which the log is at `endOffset`. */
@@ -204,20 +212,13 @@ export class MetadataNode {
       const change = this.#image.apply(event)
       if (change !== null) this.#tell(change)
     }
-    this.#tellWaiting()
+    this.#waiters.reached(this.#shownEnd)
   }
 
   #tell(change: MetadataChange): void {
     if (change.kind === 'broker-registered' && change.broker.incarnation === this.#incarnation)
       this.#brokerEpoch = change.broker.epoch
     for (const subscriber of this.#subscribers) subscriber(change)
-  }
-
-  #tellWaiting(): void {
-    if (this.#waiting.length === 0) return
-    const done = this.#waiting.filter(({ endOffset }) => endOffset <= this.#shownEnd)
-    this.#waiting = this.#waiting.filter(({ endOffset }) => endOffset > this.#shownEnd)
-    for (const { shown } of done) shown()
   }
 
   /**
@@ -324,20 +325,15 @@ export class MetadataNode {
   close(): void {
     this.#isClosed = true
     this.#leadership?.close('unavailable')
-    for (const { givenUp } of this.#waiting.splice(0)) givenUp()
+    this.#waiters.abandon()
     for (const callback of this.#closeCallbacks) callback()
   }
 
-  /** Whether there was such a topic before this start, and is none any more. To be asked before `takeDeletedTopics`. */
-  wasDeleted(topicId: Uuid): boolean {
-    return this.#deletions?.names.has(topicId) ?? false
-  }
-
-  /** The names of all topics that were deleted before this start. To be asked once: from then on they are not remembered. */
-  takeDeletedTopics(): ReadonlyMap<Uuid, string> {
-    const deletions = this.#deletions
+  /** Returns the topic deletions that preceded this start. Call it once: the node stops tracking deletions afterwards. */
+  takeDeletions(): TopicDeletions {
+    const deletions = this.#deletions ?? new TopicDeletions()
     this.#deletions = null
-    return deletions?.names ?? new Map()
+    return deletions
   }
 
   /** Calls back, synchronously, for every change that the image has just made. Returns the way to unsubscribe. */
@@ -375,6 +371,12 @@ export class MetadataNode {
     const leadership = this.#leadership
     if (leadership === null || leadership.refusal === 'not-leader') return null
     if (this.#isBehind) return { refused: 'loading' }
+    // A read barrier writes nothing, and retention needs it most when the disk is full.
+    const isRead = command.kind === 'alter-configs' && command.alterations.length === 0
+    if (isRead && this.#servedLog?.refusal() === 'unavailable') {
+      if ((await this.#servedLog.confirmLeadership()) === false) return null
+      return { outcome: { kind: command.kind, alterations: [] }, endOffset: this.#shownEnd }
+    }
     const outcome = this.#voteRefusal(command)
     if (outcome !== null) return { outcome, endOffset: this.#shownEnd }
     const reply = await leadership.submit(command)
@@ -403,25 +405,7 @@ export class MetadataNode {
   shows(endOffset: number, timeoutMs: number): Promise<boolean> {
     if (Number.isFinite(this.#shownEnd) && this.#shownEnd >= endOffset) return Promise.resolve(true)
     if (this.#isClosed) return Promise.resolve(false)
-    return new Promise((resolve) => {
-      const givenUp = (): void => {
-        timer.cancel()
-        resolve(false)
-      }
-      const waiter = {
-        endOffset,
-        shown: () => {
-          timer.cancel()
-          resolve(true)
-        },
-        givenUp,
-      }
-      const timer = this.#context.environment.setTimer(timeoutMs, () => {
-        this.#waiting = this.#waiting.filter((other) => other !== waiter)
-        givenUp()
-      })
-      this.#waiting.push(waiter)
-    })
+    return this.#waiters.wait(endOffset, timeoutMs)
   }
 
   /** Creates topics, a bounded number at a time; the outcomes are in the order of `topics`. */

@@ -2,8 +2,10 @@ import type { Uuid } from '../../base/uuid.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 import type { MetadataState } from './metadata-image.ts'
 
-/** Deletions that are remembered over a restart: what is left of a topic goes with the next start at the latest. */
+/** The number of deletions that the metadata log retains. */
 const DELETIONS_MAX = 10_000
+/** Importing a deleted topic again removes its entry, so a list that has overflowed can be shorter than the limit. */
+const COMPLETE_MAX = 9_000
 
 /** The topics that were there once, the last DELETIONS_MAX: a fold of events like `MetadataState`. */
 export class TopicDeletions {
@@ -16,6 +18,11 @@ export class TopicDeletions {
   /** The names by topic id, in the order in which they were deleted. */
   get names(): ReadonlyMap<Uuid, string> {
     return this.#names
+  }
+
+  /** True if the list contains every deletion in the history of the cluster. */
+  get isComplete(): boolean {
+    return this.#names.size <= COMPLETE_MAX
   }
 
   /** Notes an event that `state` is about to apply. */

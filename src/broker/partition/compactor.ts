@@ -44,6 +44,7 @@ export class Compactor {
   readonly #settings: () => CompactorSettings
   readonly #keepCleanedEnds: () => Promise<void>
   readonly #neededFrom: (partition: Partition) => Promise<number> | null
+  readonly #passBarrier: () => Promise<boolean>
   /** Logs that could not be read, and how often they had been healed then: left alone until that is more, or the next start. */
   readonly #unreadable = new WeakMap<Log, number>()
   #timer: Timer | null = null
@@ -59,6 +60,8 @@ export class Compactor {
     keepCleanedEnds: () => Promise<void>
     /** The first offset that somebody still needs as it is; null: there is none. */
     neededFrom: (partition: Partition) => Promise<number> | null
+    /** See `ReadBarrier.pass`. Stale configs could compact a topic that must now keep every record. */
+    passBarrier: () => Promise<boolean>
   }) {
     this.#registry = options.registry
     this.#environment = options.environment
@@ -66,6 +69,7 @@ export class Compactor {
     this.#settings = options.settings
     this.#keepCleanedEnds = options.keepCleanedEnds
     this.#neededFrom = options.neededFrom
+    this.#passBarrier = options.passBarrier
   }
 
   start(): void {
@@ -96,8 +100,10 @@ export class Compactor {
     while (!this.#isClosed) {
       const dirtiest = await this.#dirtiest(seen)
       if (dirtiest === null) return
-      seen.add(dirtiest.partition.log)
-      await this.#compact(dirtiest)
+      const { log, config } = dirtiest.partition
+      seen.add(log)
+      if (!(await this.#passBarrier())) return
+      if (dirtiest.partition.config === config) await this.#compact(dirtiest)
     }
   }
 

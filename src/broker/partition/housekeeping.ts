@@ -19,6 +19,7 @@ export class Housekeeping {
   readonly #intervalMs: number
   readonly #producerExpirationMs: () => number
   readonly #neededFrom: (partition: Partition) => Promise<number> | null
+  readonly #passBarrier: () => Promise<boolean>
   readonly #isRoomLow: () => boolean
   readonly #clock: DoubtedClock
   #timer: Timer | null = null
@@ -32,6 +33,8 @@ export class Housekeeping {
     producerExpirationMs: () => number
     /** The first offset that somebody still needs, whatever retention says; null: it alone says. */
     neededFrom: (partition: Partition) => Promise<number> | null
+    /** See `ReadBarrier.pass`. Stale configs could delete records that the topic must now keep. */
+    passBarrier: () => Promise<boolean>
     /** Whether there is little room on the disk. */
     isRoomLow?: () => boolean
   }) {
@@ -41,6 +44,7 @@ export class Housekeeping {
     this.#intervalMs = options.intervalMs
     this.#producerExpirationMs = options.producerExpirationMs
     this.#neededFrom = options.neededFrom
+    this.#passBarrier = options.passBarrier
     this.#isRoomLow = options.isRoomLow ?? (() => false)
     this.#clock = new DoubtedClock(options.environment, (aheadMs) =>
       options.logger.warn(
@@ -60,8 +64,14 @@ export class Housekeeping {
     this.#timer = this.#environment.setTimer(waitMs, () => {
       this.#clock.read()
       if (leftMs > waitMs && !this.#isRoomLow()) this.#wait(leftMs - waitMs)
-      else void this.pass().then(() => this.start())
+      else void this.#passIfCurrent()
     })
+  }
+
+  async #passIfCurrent(): Promise<void> {
+    if (!(await this.#passBarrier())) return this.#wait(Math.min(this.#intervalMs, HURRIED_MS))
+    await this.pass()
+    this.start()
   }
 
   close(): void {

@@ -46,12 +46,18 @@ export class LocalTopics {
 
   /**
    * Opens everything that is there, but for what the disk has no room for, and later does what changes. First of all what is
-   * left of `deleted` topics goes, whose names others may have by now, and of partitions that moved elsewhere meanwhile.
+   * left of deleted topics goes, whose names others may have by now, and of partitions that moved elsewhere meanwhile.
+   * `owned` lists the topics that the cluster has or once had. The logs of any other topic are kept.
    * @throws StorageError when the first opening fails otherwise
    */
-  async start(deleted: ReadonlyMap<Uuid, string>): Promise<void> {
+  async start(owned: ReadonlySet<Uuid>): Promise<void> {
     const topics = [...this.#metadata.image.topics.values()]
-    await this.#registry.deleteLeft((log) => deleted.has(log.topicId) || this.#hasMoved(log))
+    // Opening takes a while. Changes that arrive meanwhile are applied afterwards, in order.
+    let missed: MetadataChange[] | null = []
+    this.#metadata.subscribe((change) => (missed === null ? this.#changed(change) : missed.push(change)))
+    const isDeleted = ({ topicId }: Log) =>
+      owned.has(topicId) && !this.#metadata.image.topicsById.has(topicId)
+    await this.#registry.deleteLeft((log) => isDeleted(log) || this.#hasMoved(log))
     try {
       await this.#registry.open(topics.map((topic) => this.#toOpen(topic)))
     } catch (error) {
@@ -61,7 +67,8 @@ export class LocalTopics {
       this.#logger.error('failed to open topics', { topics: names.join(', '), reason: error.message })
       this.#openLater()
     }
-    this.#metadata.subscribe((change) => this.#changed(change))
+    for (const change of missed) this.#changed(change)
+    missed = null
   }
 
   /** Whether other brokers have the partition of a log by now, and this one is to have no replica of it. */
@@ -169,7 +176,13 @@ export class LocalTopics {
       if (current === undefined) return
       const toOpen = this.#toOpen(current)
       await this.#registry.dropOthers(toOpen)
-      await this.#registry.open([toOpen])
+      try {
+        await this.#registry.open([toOpen])
+      } finally {
+        // A config change does not reach partitions that are still being opened.
+        const latest = this.#metadata.image.topicsById.get(topic.id)
+        if (latest !== undefined) this.#configure(latest)
+      }
     })
     const settled = opened.then((isOpen) => isOpen && this.#metadata.image.topicsById.has(topic.id))
     this.#opening.set(topic.id, settled)

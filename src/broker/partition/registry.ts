@@ -411,7 +411,7 @@ export class PartitionRegistry {
    * Resolves to false if that is not possible now. @throws StorageError
    */
   async renew(partition: Partition): Promise<boolean> {
-    const { index, log, replica, config } = partition
+    const { index, log, replica } = partition
     const { consensus } = replica
     const topic = this.#topicsById.get(partition.topicId)
     const mayBeginAnew = (): boolean =>
@@ -427,7 +427,7 @@ export class PartitionRegistry {
     log.onProgress = null
     await log.replica.drop()
     if (topic!.deleted || topic!.partitions[index] !== partition) return true
-    const renewed = this.#partitionOf(topic!, consensus.self, log, config)
+    const renewed = this.#partitionOf(topic!, consensus.self, log, partition.config)
     topic!.partitions[index] = renewed
     this.#network.begin(renewed.replica.consensus, false)
     return true

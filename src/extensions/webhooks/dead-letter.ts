@@ -13,6 +13,15 @@ export function letterTopic({ dead_letter: topic }: Definition, source: string):
   return topic ?? source + SUFFIX
 }
 
+/** Returns the webhook and the source topic that a dead letter names, or null if the record is not a dead letter. */
+export function originOfLetter({
+  headers = [],
+}: EffectRecord): { readonly id: string; readonly topic: string } | null {
+  const id = headers.find(({ key }) => key === WEBHOOK_HEADER)
+  const topic = headers.find(({ key }) => key === `${CONNECT}topic`)
+  return id === undefined || topic === undefined ? null : { id: String(id.value), topic: String(topic.value) }
+}
+
 /** A record that was given up, with the headers by which Kafka Connect tells why, and those by which it comes back to this webhook alone. */
 export function deadLetter(record: SourceRecord, id: string, outcome: AttemptOutcome): EffectRecord {
   const { source, topic, offset, key, value, headers } = record

@@ -13,6 +13,7 @@ import type { SystemSample } from '../../machine/system/system-metric.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../../protocol/webhook-attempts-topic.ts'
 import { disabledRecord } from './attempt-record.ts'
 import type { Move } from './cursor.ts'
+import { letterTopic, originOfLetter } from './dead-letter.ts'
 import { bytesOf, CURSOR_BYTES, type HeldWebhook, WebhookBook } from './webhook-book.ts'
 import type {
   KeptSecret,
@@ -124,6 +125,17 @@ export class WebhookMachine
 
   neededFrom(source: PartitionId): number {
     return this.book.neededFrom(source)
+  }
+
+  /** Sends a dead letter whose topic was deleted to the topic that has the name now, which is created if necessary. */
+  undeliverable({ target, records }: Effect, now: SystemNow): Decision {
+    const record = records[0]!
+    const origin = originOfLetter(record)
+    const held = origin === null ? undefined : this.book.get(origin.id)
+    if (origin === null || held === undefined) return { events: [] }
+    const topic = letterTopic(held.webhook.definition, origin.topic)
+    const effect = effectOf({ topic, record, origin: target }, now)
+    return effect === null ? { events: [], missingTopic: topic } : { events: [], effects: [effect] }
   }
 
   #put(

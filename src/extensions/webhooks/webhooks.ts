@@ -96,6 +96,9 @@ export class Webhooks {
   async startsOf(definition: Definition, known: Definition | null): Promise<readonly Start[] | null> {
     const topics = this.port.sourceTopics
     if (topics === null) return null
+    // A topic that gets no start position here is later delivered from its first record.
+    const hasUnknown = topicsOf(definition).some((name) => topics.find(name) === null)
+    if (hasUnknown && !(await topics.passBarrier())) return null
     const asked: Promise<Start | null>[] = []
     for (const name of topicsOf(definition)) {
       const topic = (known === null ? [] : topicsOf(known)).includes(name) === true ? null : topics.find(name)

@@ -28,6 +28,7 @@ function rig(find: (source: PartitionId, offsets: readonly number[]) => FoundRec
         return find(source, offsets)
       },
       configOf: () => ({ isCounted: false, delayedTarget: null }),
+      passBarrier: async () => true,
       makeTopic: () => {},
     },
     submit: async (command) => {

@@ -157,8 +157,9 @@ export class DueMoments {
   ): Promise<ReadonlyMap<number, FoundRecord | null> | 'too-many' | null> {
     const { again, lookups } = this.#options
     const offsets = [...new Set(some.map(({ offset }) => offset))].sort((one, other) => one - other)
-    const found = await lookups!.find(source, offsets)
-    if (found === null) return null
+    // The machine delivers or dead-letters each record for good, based on the topics and configs in this broker's metadata.
+    const [found, isCurrent] = await Promise.all([lookups!.find(source, offsets), lookups!.passBarrier()])
+    if (found === null || !isCurrent) return null
     if (found.endOffset <= offsets.at(-1)!) return 'too-many'
     const byOffset = new Map(found.records.map((record) => [record.offset, record]))
     const records = new Map<number, FoundRecord | null>()

@@ -16,6 +16,8 @@ export interface RecordLookups {
   find(source: PartitionId, offsets: readonly number[]): Promise<FoundRecords | null>
   /** The config of a topic; null: there is none that is known here. */
   configOf(topicId: Uuid): SourceConfig | null
+  /** Resolves to true when this broker's metadata is current, and to false if that cannot be confirmed now. See `ReadBarrier.pass`. */
+  passBarrier(): Promise<boolean>
   /** Has a topic made, as clients are who name one that is not there. */
   makeTopic(name: string): void
 }

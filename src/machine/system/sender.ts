@@ -15,7 +15,7 @@ export type Delivery =
    * them.
    */
   | { readonly kind: 'out-of-order'; readonly lastSequence: number | null }
-  /** The topic has been deleted: the committed metadata says so. */
+  /** The topic has been deleted, as confirmed by a metadata read barrier. */
   | { readonly kind: 'gone' }
   /** Nothing is known; to be tried again. */
   | { readonly kind: 'unavailable' }

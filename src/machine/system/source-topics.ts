@@ -29,8 +29,10 @@ export interface SourcePage {
 
 /** The topics that a system reads, for whoever tells how far it is with them. */
 export interface SourceTopics {
-  /** null: there is no such topic, or the system does not read it. */
+  /** Returns null if this broker's metadata, which may be stale, has no such topic or the service does not read it. */
   find(topic: string): SourceTopic | null
+  /** Resolves to true when this broker's metadata is current, and to false if that cannot be confirmed now. See `ReadBarrier.pass`. */
+  passBarrier(): Promise<boolean>
   /** Asks the leader of a source about its end, and about a reader that is at `position`; null: it can't be asked. */
   endOf(source: PartitionId, position: number): Promise<SourceEnd | null>
   /** The first offset whose record is not older than a time, as ListOffsets tells it, or the end; null: the leader can't be asked. */

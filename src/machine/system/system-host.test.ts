@@ -154,7 +154,7 @@ function rig(options: RigOptions = {}) {
     },
     routeOf: () => ({ topicId: OUTPUT, partition: 0 }),
     targets: target,
-    isDeleted: () => false,
+    isDeleted: async () => false,
     agendas: new MomentService({ environment, logger: silentLogger, blocks: null }),
     environment,
     logger,

@@ -66,8 +66,8 @@ interface SystemHostOptions<Command, Event, Reply, Query> {
   readonly sender?: HttpSender
   readonly routeOf: RouteOf
   readonly targets: EffectTargets
-  /** Whether the committed metadata say that a topic is gone. */
-  isDeleted(topicId: Uuid): boolean
+  /** Resolves to whether a topic has been deleted, or to null if that cannot be confirmed now. See `ReadBarrier.isAbsent`. */
+  isDeleted(topicId: Uuid): Promise<boolean | null>
   readonly agendas: Agendas
   /** Must be there where machines ask for records again. */
   readonly lookups?: RecordLookups
@@ -136,7 +136,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
     epoch: number,
     runtime: InstanceRuntime<ShellCommand<Command>, Reply | ShellReply>,
   ): MachineInstance<Shell<Command, Event, Reply, Query>, OutgoingEffects> {
-    const { agendas, batchBytesMax, begin, environment, isDeleted, logger, routeOf, targets } = this.#options
+    const { agendas, batchBytesMax, begin, environment, logger, routeOf, targets } = this.#options
     const { sizes = SYSTEM_SIZES } = this.#options
     const submit = (command: ShellCommand<Command>) => runtime.submit(command)
     const isDone = (command: ShellCommand<Command>) => submit(command).then((reply) => !isRefused(reply))
@@ -182,9 +182,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
       onEffect: (effects) => sender.committed(effects),
       serves: () => {
         agenda.start()
-        // Nobody has told it what was deleted while it was not there.
-        for (const topicId of shell.topicIds())
-          if (isDeleted(topicId)) void submit({ kind: 'topic-gone', topicId })
+        for (const topicId of shell.topicIds()) void this.#forgetIfDeleted(topicId, shell, submit)
         worker = this.#beginWorker(machine, runtime)
       },
       close: () => {
@@ -194,6 +192,19 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
         sender.close()
       },
     }
+  }
+
+  /** Makes a newly loaded machine forget a topic that was deleted while no leader was serving it. */
+  async #forgetIfDeleted(
+    topicId: Uuid,
+    shell: Shell<Command, Event, Reply, Query>,
+    submit: (command: ShellCommand<Command>) => Promise<unknown>,
+  ): Promise<void> {
+    const { environment, isDeleted } = this.#options
+    const verdict = await isDeleted(topicId)
+    if (verdict === true) await submit({ kind: 'topic-gone', topicId })
+    else if (verdict === null && [...this.machines()].includes(shell))
+      environment.setTimer(TELL_AGAIN_MS, () => void this.#forgetIfDeleted(topicId, shell, submit))
   }
 
   /** Begins the worker of a machine that serves, where the system has any. */

@@ -236,7 +236,7 @@ interface SystemSurroundings {
   readonly topic: InternalTopic
   readonly routeOf: RouteOf
   readonly targets: EffectTargets
-  isDeleted(topicId: Uuid): boolean
+  isDeleted(topicId: Uuid): Promise<boolean | null>
   readonly sourceTopics: SourceTopics
   readonly agendas: Agendas
   readonly lookups: RecordLookups

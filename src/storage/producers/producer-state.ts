@@ -128,6 +128,12 @@ export class ProducerStates {
     return slab.epoch(rowOf(slot)) === epoch && slab.transactionFirstOffset(rowOf(slot)) !== NONE
   }
 
+  /** Returns whether the producer has an open transaction here, in any epoch. */
+  hasOpenTransaction(producerId: number): boolean {
+    const slot = this.#table.find(producerId)
+    return slot !== NONE && this.#table.slab(slot).transactionFirstOffset(rowOf(slot)) !== NONE
+  }
+
   /**
    * Whether the coordinator of `coordinatorEpoch` may end the producer's transaction here. Transactions of version 2
    * end with an epoch of their own, so that theirs must be newer than what was written, unless it ended this already.

@@ -67,7 +67,7 @@ async function fetchGroup(
 ): Promise<OffsetFetchResponseGroup> {
   const group = { ...defaultOffsetFetchResponseGroup(), groupId: asked.groupId }
   const { known, unknown } = resolve(asked.topics, byId, topics)
-  const reply = await coordinator.submit<'fetch-offsets'>({
+  const reply = await coordinator.fetchOffsets({
     kind: 'fetch-offsets',
     groupId: asked.groupId,
     topics: known,

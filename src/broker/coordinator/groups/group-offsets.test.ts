@@ -14,6 +14,9 @@ import type { ErrorName } from '../../../protocol/error-codes.ts'
 const DAY_MS = 24 * 3_600_000
 const untilMs = Number.POSITIVE_INFINITY
 
+const deleted = (...names: string[]) =>
+  new Map(names.map((name) => [name, new Set([offsetOf(0, 0).topicId])]))
+
 describe('F8: commits', () => {
   const cases: [string, (rig: GroupMachineRig) => Parameters<typeof commitOf>[0], ErrorName][] = [
     ['from outside into a group that is not there', () => ({}), 'NONE'],
@@ -231,7 +234,7 @@ describe('F13: retention', () => {
     const rig = new GroupMachineRig()
     rig.ask<'commit'>(commitOf({ offsets: [offsetOf(0, 1), offsetOf(0, 2, { topic: 'u' })] }))
     rig.ask<'commit'>(commitOf({ groupId: 'h' }))
-    rig.send({ kind: 'topics-deleted', topics: new Set(['t']), untilMs })
+    rig.send({ kind: 'topics-deleted', topics: deleted('t'), untilMs })
     expect(rig.ask<'fetch-offsets'>(fetch()).topics.map(({ topic }) => topic)).toEqual(['u'])
     expect(rig.ask<'fetch-offsets'>({ ...fetch(), groupId: 'h' }).topics).toEqual([])
   })
@@ -332,7 +335,7 @@ describe('many offsets', () => {
       )
     const before = rig.events.length
     for (let topic = 0; topic < 5_000; topic++)
-      rig.send({ kind: 'topics-deleted', topics: new Set([`other${topic}`]), untilMs })
+      rig.send({ kind: 'topics-deleted', topics: deleted(`other${topic}`), untilMs })
     expect(rig.events.length).toBe(before)
   }, 8_000)
 
@@ -342,7 +345,7 @@ describe('many offsets', () => {
     rig.ask<'commit'>(commitOf({ offsets }))
     rig.ask<'commit'>(commitOf({ offsets: [offsetOf(0, 1, { topic: 'other' })] }))
     const replies = [0, 1, 2].map(() => {
-      const ticket = rig.send({ kind: 'topics-deleted', topics: new Set(['t', 'no']), untilMs })
+      const ticket = rig.send({ kind: 'topics-deleted', topics: deleted('t', 'no'), untilMs })
       return rig.replies.get(ticket)
     })
     expect(replies).toEqual([false, true, true].map((isDone) => ({ kind: 'topics-deleted', isDone })))

@@ -1,6 +1,7 @@
 import { ZERO_UUID } from '../../../base/uuid.ts'
 import type { Now } from '../../../machine/machine.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import { isOfCurrentTopic, isOfDeletedTopic } from './deleted-topics.ts'
 import type { Group } from './group.ts'
 import type { GroupConfig } from './group-config.ts'
 import { refusedGrowth } from './group-memory.ts'
@@ -113,23 +114,24 @@ function writeOffsets(
 
 /** OffsetFetch. A group that is not there has committed nothing, which is no error. */
 export function fetchOffsets(group: Group | undefined, command: FetchOffsetsCommand): FetchOffsetsReply {
-  const topics = command.topics ?? committedPartitions(group, command.requireStable)
+  const topics = command.topics ?? committedPartitions(group, command)
   return {
     kind: 'fetch-offsets',
     topics: topics.map(({ topic, partitions }) => ({
       topic,
-      partitions: partitions.map((partition) => fetchOffset(group, topic, partition, command.requireStable)),
+      partitions: partitions.map((partition) => fetchOffset(group, topic, partition, command)),
     })),
   }
 }
 
 function committedPartitions(
   group: Group | undefined,
-  withUndecided: boolean,
+  command: FetchOffsetsCommand,
 ): readonly { readonly topic: string; readonly partitions: readonly number[] }[] {
   const byTopic = new Map<string, number[]>()
   for (const { topic, partition } of group?.offsets.partitions() ?? []) {
-    if (!withUndecided && group!.offsets.get(topic, partition) === undefined) continue
+    const isUnstable = command.requireStable && group!.offsets.isUndecided(topic, partition)
+    if (!isUnstable && visibleOffset(group, topic, partition, command) === undefined) continue
     const partitions = byTopic.get(topic)
     if (partitions === undefined) byTopic.set(topic, [partition])
     else partitions.push(partition)
@@ -141,14 +143,25 @@ function fetchOffset(
   group: Group | undefined,
   topic: string,
   partition: number,
-  requireStable: boolean,
+  command: FetchOffsetsCommand,
 ): FetchedOffset {
-  if (requireStable && group?.offsets.isUndecided(topic, partition))
+  if (command.requireStable && group?.offsets.isUndecided(topic, partition))
     return { partition, offset: -1, leaderEpoch: -1, metadata: '', error: 'UNSTABLE_OFFSET_COMMIT' }
-  const stored = group?.offsets.get(topic, partition)
+  const stored = visibleOffset(group, topic, partition, command)
   if (stored === undefined) return { partition, offset: -1, leaderEpoch: -1, metadata: '', error: 'NONE' }
   const { offset, leaderEpoch, metadata } = stored
   return { partition, offset, leaderEpoch, metadata, error: 'NONE' }
+}
+
+function visibleOffset(
+  group: Group | undefined,
+  topic: string,
+  partition: number,
+  { topicIdOf }: FetchOffsetsCommand,
+): CommittedOffset | undefined {
+  const stored = group?.offsets.get(topic, partition)
+  if (stored === undefined || topicIdOf === undefined) return stored
+  return isOfCurrentTopic(topic, stored, topicIdOf) ? stored : undefined
 }
 
 /** OffsetDelete: of topics that no live consumer of the group reads (KIP-496). */
@@ -194,12 +207,15 @@ export function deleteOffsetsOf(
 ): void {
   const { offsets } = group
   // There may be many topics of either kind.
-  const named = topics.size > offsets.topicCount ? offsets.topics() : topics
+  const named = topics.size > offsets.topicCount ? offsets.topics() : topics.keys()
   for (const name of named) {
     if (!topics.has(name)) continue
     for (const { topic, partition } of offsets.partitionsOf(name)) {
       if (out.events.length >= eventsMax) return
-      if (offsets.latestCommitMs(topic, partition) <= untilMs) deleteOffset(group, topic, partition, out)
+      // One tombstone removes all of them.
+      const all = [...offsets.allAt(topic, partition)]
+      if (all.every((committed) => isOfDeletedTopic(topic, committed, topics, untilMs)))
+        deleteOffset(group, topic, partition, out)
     }
   }
 }

@@ -169,6 +169,8 @@ export interface FetchOffsetsCommand {
   readonly topics: readonly TopicPartitions[] | null
   /** Partitions with an undecided transactional commit answer UNSTABLE_OFFSET_COMMIT (KIP-447). */
   readonly requireStable: boolean
+  /** Hides the offsets of deleted topics. Set it only after a metadata read barrier. */
+  readonly topicIdOf?: TopicIdOf
 }
 
 /** OffsetDelete (KIP-496). */
@@ -195,11 +197,17 @@ interface ListGroupsCommand {
   readonly kind: 'list-groups'
 }
 
+/** The IDs of deleted topics, by name. ZERO_UUID stands for the offsets that were stored without a topic ID. */
+export type DeletedTopics = ReadonlyMap<string, ReadonlySet<Uuid>>
+
+/** Returns the ID of a topic in this broker's metadata image, or null. */
+export type TopicIdOf = (topic: string) => Uuid | null
+
 /** A notice that topics were deleted: so are the offsets in them. To be asked again until that is done. */
 export interface TopicsDeletedCommand {
   readonly kind: 'topics-deleted'
-  readonly topics: ReadonlySet<string>
-  /** Wall clock, ms: what was committed later is not theirs. */
+  readonly topics: DeletedTopics
+  /** Wall clock, ms. An offset without a topic ID that was committed later belongs to a newer topic of the same name. */
   readonly untilMs: number
 }
 

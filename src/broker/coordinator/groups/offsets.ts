@@ -115,14 +115,12 @@ export class GroupOffsets {
     return this.#producersAt.get(topic)?.has(partition) ?? false
   }
 
-  /** Wall clock, ms, of the latest commit there, in a transaction or not; -1: there is none. */
-  latestCommitMs(topic: string, partition: number): number {
-    let latestMs = this.get(topic, partition)?.commitTimestampMs ?? -1
-    for (const producerId of this.#producersAt.get(topic)?.get(partition) ?? []) {
-      const stored = this.#undecided.get(producerId)!.get(topic)!.get(partition)!
-      latestMs = Math.max(latestMs, stored.commitTimestampMs)
-    }
-    return latestMs
+  /** Returns the committed offset of a partition and its offsets in open transactions. */
+  *allAt(topic: string, partition: number): Generator<CommittedOffset> {
+    const committed = this.get(topic, partition)
+    if (committed !== undefined) yield committed
+    for (const producerId of this.#producersAt.get(topic)?.get(partition) ?? [])
+      yield this.#undecided.get(producerId)!.get(topic)!.get(partition)!
   }
 
   /** Upper bound of the number of `topics()`. */

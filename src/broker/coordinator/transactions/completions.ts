@@ -17,8 +17,8 @@ export interface TransactionMarker {
 /** The partitions that transactions write to, wherever they are led. */
 export interface MarkerTargets {
   /**
-   * Writes the marker; resolves to NONE when it is committed. UNKNOWN_TOPIC_OR_PARTITION: there is no such partition
-   * any more. INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED: what it would end has been ended by others.
+   * Writes the marker; resolves to NONE when it is committed. UNKNOWN_TOPIC_OR_PARTITION: a metadata read barrier
+   * has confirmed that the partition was deleted. INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED: what it would end has been ended by others.
    * Anything else passes. Never rejects.
    */
   write(topic: string, partition: number, marker: TransactionMarker): Promise<ErrorName>

@@ -35,8 +35,6 @@ interface Place {
 
 /** The time after which it is looked for topics that were made or have grown. */
 const LOOK_MS = 500
-/** Longer than it takes a broker that leads something to hear of all topics. */
-const UNKNOWN_MS_MAX = 60_000
 
 /** Delivers for the webhooks of one machine, for as long as that is led here. It knows more than the book, and notes it there. */
 export class WebhookWorker implements SystemWorker {
@@ -57,9 +55,11 @@ export class WebhookWorker implements SystemWorker {
   /** Whether a webhook was changed or deleted, which may have been the last one of a topic. */
   #mayHaveLeft = false
   #timer: Timer | null = null
-  /** Whether a topic that is not known by now is gone. */
-  #knowsAll = false
-  readonly #beganMs: number
+  /** Topics that cursors refer to and that this broker's metadata lacks. They may be new or deleted. */
+  #unknownTopics = new Set<Uuid>()
+  /** Topics that a read barrier has confirmed as deleted, while their cursors are being dropped. */
+  #deletedTopics = new Set<Uuid>()
+  #isConfirming = false
   /** The webhooks that come now are new: those that there were are served. */
   #hasBegun = false
   #isClosed = false
@@ -67,7 +67,6 @@ export class WebhookWorker implements SystemWorker {
   constructor(book: WebhookBook, around: WorkerSurroundings<WebhookCommand, WebhookReply>) {
     this.#book = book
     this.#around = around
-    this.#beganMs = around.environment.monotonicMs()
     const { environment, lookups, sourceTopics } = around
     this.#loader = new RecordLoader(lookups, environment)
     this.#turns = new SendingTurns(environment)
@@ -122,19 +121,35 @@ export class WebhookWorker implements SystemWorker {
   /** Looks for topics that were made, have grown or are gone. */
   #look(): void {
     for (const name of this.#topics.keys()) this.#find(name)
-    if (!this.#knowsAll && this.#around.environment.monotonicMs() - this.#beganMs >= UNKNOWN_MS_MAX) {
-      this.#knowsAll = true
-      for (const [id] of this.#book.entries()) this.#changed.add(id)
-    }
+    if (this.#unknownTopics.size > 0 && !this.#isConfirming) void this.#confirmDeletions()
     this.#lookAtChanged()
     if (this.#mayHaveLeft) this.#forgetUnread()
     this.#notes.look()
     this.#timer = this.#around.environment.setTimer(LOOK_MS, () => this.#look())
   }
 
-  /** Whether it is known if there is such a partition: a broker that has just begun may not know of a topic yet. */
-  #isKnown({ topicId }: PartitionId): boolean {
-    return this.#knowsAll || this.#around.lookups.configOf(topicId) !== null
+  /** Drops the cursors of unknown topics once current metadata shows that the topics were deleted. */
+  async #confirmDeletions(): Promise<void> {
+    const { lookups } = this.#around
+    const topicIds = [...this.#unknownTopics]
+    this.#isConfirming = true
+    const isCurrent = await lookups.passBarrier()
+    this.#isConfirming = false
+    if (!isCurrent) return
+    this.#unknownTopics = new Set()
+    this.#deletedTopics = new Set(topicIds.filter((topicId) => lookups.configOf(topicId) === null))
+    for (const [id] of this.#book.entries()) this.#changed.add(id)
+    this.#lookAtChanged()
+    this.#deletedTopics.clear()
+  }
+
+  /** Returns whether a cursor that has no track can be dropped: its topic was deleted or removed from the webhook. */
+  #isObsolete({ definition }: Webhook, { topicId }: PartitionId): boolean {
+    // The cursor may be for a partition that was added after this broker last updated its metadata.
+    if (topicsOf(definition).some((name) => this.#topics.get(name)?.topicId === topicId)) return false
+    if (this.#deletedTopics.has(topicId) || this.#around.lookups.configOf(topicId) !== null) return true
+    this.#unknownTopics.add(topicId)
+    return false
   }
 
   /** Finds a topic. Where it has changed, all that read it hear of that before anything of it is read: they begin together. */
@@ -225,7 +240,7 @@ export class WebhookWorker implements SystemWorker {
       tracks.delete(name)
     }
     for (const [name, { source }] of held.cursors)
-      if (!wanted.has(name) && this.#isKnown(source)) this.#notes.drop(id, name)
+      if (!wanted.has(name) && this.#isObsolete(held.webhook, source)) this.#notes.drop(id, name)
     for (const [name, place] of wanted)
       if (!tracks.has(name)) tracks.set(name, this.#newTrack(held, outlet, name, place))
     for (const track of tracks.values()) this.#direct(track, outlet.choice !== formerChoice)

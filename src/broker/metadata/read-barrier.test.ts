@@ -1,0 +1,44 @@
+import { expect, test } from 'vitest'
+import { type Manual, manual, promisesSettled } from '../../../test/support/turns.ts'
+import { ManualEnvironment } from '../../base/environment.ts'
+import { MetadataState } from './metadata-image.ts'
+import { ReadBarrier } from './read-barrier.ts'
+
+function rig() {
+  const environment = new ManualEnvironment()
+  const requests: Manual<boolean>[] = []
+  const barrier = new ReadBarrier(new MetadataState('cluster', 1), environment, () => {
+    requests.push(manual<boolean>())
+    return requests.at(-1)!.promise
+  })
+  return { environment, requests, barrier }
+}
+
+test('callers never share a request that started before them, but share the next one', async () => {
+  const { requests, barrier } = rig()
+  const passes = [barrier.pass(), barrier.pass(), barrier.pass()]
+  requests[0]!.resolve(true)
+  await promisesSettled()
+  requests[1]!.resolve(false)
+  expect(await Promise.all(passes)).toEqual([true, false, false])
+  expect(requests).toHaveLength(2)
+})
+
+test('absence is unknown while the controller does not respond, and confirmed once it does', async () => {
+  const { environment, requests, barrier } = rig()
+  const unanswered = barrier.isAbsent(() => undefined)
+  environment.advance(2_000)
+  expect(await unanswered).toBeNull()
+  const answered = barrier.isAbsent(() => undefined)
+  requests[1]!.resolve(true)
+  expect(await answered).toBe(true)
+})
+
+test('an entry that arrives with the barrier is not absent', async () => {
+  const { requests, barrier } = rig()
+  let entry: string | undefined
+  const isAbsent = barrier.isAbsent(() => entry)
+  entry = 'orders'
+  requests[0]!.resolve(true)
+  expect(await isAbsent).toBe(false)
+})

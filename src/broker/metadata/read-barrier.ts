@@ -1,0 +1,64 @@
+import type { Environment } from '../../base/environment.ts'
+import type { MetadataImage } from './metadata-image.ts'
+
+/** A controller that takes longer is frozen or unreachable. The next attempt may find its successor. */
+const ATTEMPT_MS_MAX = 2_000
+
+/**
+ * The metadata read barrier (ADR 36). A broker's metadata image can lag behind the controller for any length of time, so
+ * an entry that the image lacks may be new rather than deleted. Code must pass this barrier before it does anything
+ * irreversible because a topic, partition or config is missing from the image.
+ */
+export class ReadBarrier {
+  readonly #image: MetadataImage
+  readonly #environment: Environment
+  readonly #catchUp: (() => Promise<boolean>) | null
+  #running: Promise<boolean> | null = null
+  #queued: Promise<boolean> | null = null
+
+  /**
+   * `catchUp` reads the controller's commit offset and waits until the image has reached it (ReadIndex, Ongaro 2014,
+   * section 6.4). It is null on a standalone broker, whose image is always current.
+   */
+  constructor(image: MetadataImage, environment: Environment, catchUp: (() => Promise<boolean>) | null) {
+    this.#image = image
+    this.#environment = environment
+    this.#catchUp = catchUp
+  }
+
+  /**
+   * Resolves to true when the image contains every change that was committed before this call, and to false if the
+   * controller cannot confirm that now. Concurrent callers share one request.
+   */
+  pass(): Promise<boolean> {
+    if (this.#catchUp === null) return Promise.resolve(true)
+    if (this.#running === null) return this.#queued ?? this.#start(this.#catchUp)
+    // The running request may have read the commit offset before this call.
+    this.#queued ??= this.#running.then(() => this.#start(this.#catchUp!))
+    return this.#queued
+  }
+
+  /**
+   * Resolves to true if `lookup` finds nothing in a current image, to false if it finds the entry, and to null if the
+   * controller is unavailable. After null, keep the state and try again. An entry that is present costs no request.
+   */
+  async isAbsent(lookup: (image: MetadataImage) => unknown): Promise<boolean | null> {
+    if (lookup(this.#image) !== undefined) return false
+    const isCurrent = await this.pass()
+    if (lookup(this.#image) !== undefined) return false
+    return isCurrent ? true : null
+  }
+
+  #start(catchUp: () => Promise<boolean>): Promise<boolean> {
+    this.#queued = null
+    this.#running = new Promise<boolean>((resolve, reject) => {
+      const timer = this.#environment.setTimer(ATTEMPT_MS_MAX, () => resolve(false))
+      catchUp()
+        .then(resolve, reject)
+        .finally(() => timer.cancel())
+    }).finally(() => {
+      this.#running = null
+    })
+    return this.#running
+  }
+}

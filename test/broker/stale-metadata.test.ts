@@ -1,0 +1,210 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import type { MetadataFollower } from '../../src/broker/cluster/metadata-follower.ts'
+import { delayed } from '../../src/extensions/delayed/system.ts'
+import { defaultCreateTopicsRequestTopic } from '../../src/protocol/generated/topics.ts'
+import { encodeBatch } from '../../src/protocol/records.ts'
+import { batchOf, offsetAt, produce } from '../support/data-requests.ts'
+import { startedWithFollower } from '../support/lagging-metadata.ts'
+import { type Member, MemoryCluster } from '../support/memory-cluster.ts'
+import { TransactionalClient } from '../support/transactional-client.ts'
+import { recordsOf } from '../support/waiting-rooms.ts'
+
+const SETTINGS = {
+  'offsets.topic.num.partitions': '3',
+  'transaction.state.log.num.partitions': '3',
+  'log.retention.check.interval.ms': '200',
+}
+
+let cluster: MemoryCluster
+let controller: Member
+/** The broker whose metadata image stops advancing while `follower` is paused. */
+let stale: Member
+let follower: MetadataFollower
+
+beforeEach(async () => {
+  cluster = await MemoryCluster.start(SETTINGS, 2, [delayed])
+  controller = cluster.members[0]!
+  ;({ started: stale, follower } = await startedWithFollower(() => cluster.join()))
+})
+afterEach(() => {
+  follower.resume()
+  return cluster.stop()
+})
+
+/** Repeats a request until it yields the expected value, for at most 20 s of simulated time. */
+async function eventually<Value>(request: () => Promise<Value>, expected: Value): Promise<void> {
+  const endMs = cluster.environment.monotonicMs() + 20_000
+  let value = await cluster.done(request())
+  while (value !== expected && cluster.environment.monotonicMs() < endMs) {
+    await cluster.pass(50)
+    value = await cluster.done(request())
+  }
+  expect(value).toBe(expected)
+}
+
+async function createOn(member: Member, name: string, configs: Record<string, string> = {}, count = 1) {
+  const brokerIds = [member.broker.broker.nodeId]
+  const topic = {
+    ...defaultCreateTopicsRequestTopic(),
+    ...{ name, numPartitions: -1, replicationFactor: -1 },
+    assignments: Array.from({ length: count }, (_, partitionIndex) => ({ partitionIndex, brokerIds })),
+    configs: Object.entries(configs).map(([config, value]) => ({ name: config, value })),
+  }
+  const request = { topics: [topic], timeoutMs: 30_000, validateOnly: false }
+  expect((await cluster.done(member.client.call('CreateTopics', 5, request))).topics[0]!.errorCode).toBe(0)
+}
+
+async function recreateOnController(name: string): Promise<void> {
+  const request = { topics: [], topicNames: [name], timeoutMs: 30_000 }
+  await cluster.done(controller.client.call('DeleteTopics', 5, request))
+  await createOn(controller, name)
+}
+
+/** Sets a topic config, or removes it if `value` is null. */
+async function alter(topic: string, name: string, value: string | null): Promise<void> {
+  const configs = [{ name, value, configOperation: value === null ? 1 : 0 }]
+  const request = { resources: [{ resourceType: 2, resourceName: topic, configs }], validateOnly: false }
+  const { responses } = await cluster.done(controller.client.call('IncrementalAlterConfigs', 1, request))
+  expect(responses[0]!.errorCode).toBe(0)
+}
+
+/** Returns a group ID (key type 0) or transactional ID (1) that the stale broker coordinates. */
+async function keyOfStale(keyType: number, prefix: string): Promise<string> {
+  const coordinatorKeys = Array.from({ length: 12 }, (_, index) => `${prefix}-${index}`)
+  for (;;) {
+    const request = stale.client.call('FindCoordinator', 4, { key: '', keyType, coordinatorKeys })
+    const { coordinators } = await cluster.done(request)
+    const found = coordinators.find(({ nodeId }) => nodeId === stale.broker.broker.nodeId)
+    if (found !== undefined) return found.key
+    await cluster.pass(50)
+  }
+}
+
+async function producerOf(prefix: string): Promise<TransactionalClient> {
+  const producer = new TransactionalClient(stale.client, await keyOfStale(1, prefix))
+  await eventually(async () => (await producer.init()).error, 'NONE')
+  return producer
+}
+
+describe('a transaction coordinator with stale metadata', () => {
+  const addPartition = async (name: string): Promise<void> => {
+    const topics = [{ name, count: 2, assignments: [{ brokerIds: [controller.broker.broker.nodeId] }] }]
+    const request = { topics, timeoutMs: 30_000, validateOnly: false }
+    await cluster.done(controller.client.call('CreatePartitions', 2, request))
+  }
+
+  it.each([
+    ['a new topic', 'new', 0, (name: string) => createOn(controller, name)],
+    ['a new partition', 'grown', 1, addPartition],
+    ['a re-created topic', 'again', 0, recreateOnController],
+  ])('writes the commit marker to %s', async (_, topic, index, change) => {
+    if (topic !== 'new') await createOn(stale, topic)
+    const producer = await producerOf(topic)
+    follower.pause()
+    await change(topic)
+    const writer = new TransactionalClient(controller.client, producer.transactionalId)
+    const said = { ...producer.producer, version: 12, index }
+    await eventually(async () => (await writer.write(topic, 0, said)).error, 'NONE')
+    expect((await cluster.done(producer.end(true, { version: 5 }))).error).toBe('NONE')
+    await cluster.pass(300)
+    follower.resume()
+    await eventually(() => producer.state(), 'CompleteCommit')
+    // The record and its marker.
+    expect(await cluster.done(recordsOf(controller.client, topic, index))).toHaveLength(2)
+  })
+
+  it('completes a transaction whose topic was deleted', async () => {
+    await createOn(controller, 'deleted')
+    const producer = await producerOf('deleted')
+    await eventually(async () => (await producer.addPartitions({ deleted: [0] }))[0], 'NONE')
+    const request = { topics: [], topicNames: ['deleted'], timeoutMs: 30_000 }
+    await cluster.done(stale.client.call('DeleteTopics', 5, request))
+    await cluster.done(producer.end(true))
+    await eventually(() => producer.state(), 'CompleteCommit')
+  })
+})
+
+it('a group coordinator with stale metadata does not return the offset of a replaced topic', async () => {
+  await createOn(stale, 'read')
+  const groupId = await keyOfStale(0, 'group')
+  const partitions = [
+    { partitionIndex: 0, committedOffset: 7, committedLeaderEpoch: -1, committedMetadata: '' },
+  ]
+  const commit = {
+    ...{ groupId, generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null, retentionTimeMs: -1 },
+    topics: [{ name: 'read', topicId: '\0'.repeat(16) as never, partitions }],
+  }
+  const fetch = async (): Promise<number | 'rejected'> => {
+    const topics = [{ name: 'read', partitionIndexes: [0] }]
+    const response = await stale.client.call('OffsetFetch', 7, {
+      groupId,
+      topics,
+      groups: [],
+      requireStable: false,
+    })
+    return response.errorCode === 0 ? response.topics[0]!.partitions[0]!.committedOffset : 'rejected'
+  }
+  await eventually(() => stale.client.call('OffsetCommit', 8, commit).then(fetch), 7)
+  follower.pause()
+  await recreateOnController('read')
+  expect(await cluster.done(fetch())).toBe('rejected')
+  follower.resume()
+  await eventually(fetch, -1)
+})
+
+it('a broker with stale metadata does not apply a retention limit that has been raised', async () => {
+  await createOn(stale, 'kept', { 'retention.ms': '1000' })
+  follower.pause()
+  await alter('kept', 'retention.ms', '-1')
+  const batch = batchOf([], {
+    records: [{ timestamp: cluster.environment.wallMs(), key: null, value: null }],
+  })
+  expect((await cluster.done(produce(stale.client, 'kept', batch))).errorCode).toBe(0)
+  await cluster.pass(1_500)
+  expect((await cluster.done(offsetAt(stale.client, 'kept', -2))).offset).toBe(0)
+})
+
+describe('delayed records', () => {
+  /** Enough partitions that every broker leads the state machine of some. */
+  const COUNT = 24
+  const countIn = async (topic: string) => (await recordsOf(controller.client, topic)).length
+
+  async function writeToAll(topic: string, after: string): Promise<void> {
+    const headers = [{ key: 'deliver-after', value: Buffer.from(after) }]
+    const records = [{ timestamp: cluster.environment.wallMs(), key: null, value: null, headers }]
+    for (let index = 0; index < COUNT; index++) {
+      const { errorCode } = await cluster.done(
+        produce(controller.client, topic, encodeBatch({ records }), { index }),
+      )
+      expect(errorCode).toBe(0)
+    }
+  }
+
+  beforeEach(async () => {
+    await createOn(controller, 'first')
+    await createOn(controller, 'first.delay', { 'delayed.target': 'first' }, COUNT)
+    await writeToAll('first.delay', '1ms')
+    await eventually(() => countIn('first'), COUNT)
+  })
+
+  it('reach a target that the delivering broker does not know yet', async () => {
+    follower.pause()
+    await recreateOnController('first')
+    await writeToAll('first.delay', '1ms')
+    await cluster.pass(500)
+    follower.resume()
+    await eventually(() => countIn('first'), COUNT)
+  })
+
+  it('survive a failover to a broker that does not know their delay topic yet', async () => {
+    follower.pause()
+    await createOn(controller, 'second')
+    await createOn(controller, 'second.delay', { 'delayed.target': 'second' }, COUNT)
+    await writeToAll('second.delay', '2s')
+    await cluster.pass(200)
+    await cluster.done(cluster.members[1]!.broker.stop())
+    await cluster.pass(300)
+    follower.resume()
+    await eventually(() => countIn('second'), COUNT)
+  })
+})
