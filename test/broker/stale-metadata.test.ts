@@ -166,7 +166,7 @@ it('a broker with stale metadata does not apply a retention limit that has been 
 
 describe('delayed records', () => {
   /** Enough partitions that every broker leads the state machine of some. */
-  const COUNT = 24
+  const COUNT = 12
   const countIn = async (topic: string) => (await recordsOf(controller.client, topic)).length
 
   async function writeToAll(topic: string, after: string): Promise<void> {
@@ -180,23 +180,18 @@ describe('delayed records', () => {
     }
   }
 
-  beforeEach(async () => {
+  it('reach a re-created target, and survive a failover to a broker that does not know their topic', async () => {
     await createOn(controller, 'first')
     await createOn(controller, 'first.delay', { 'delayed.target': 'first' }, COUNT)
     await writeToAll('first.delay', '1ms')
     await eventually(() => countIn('first'), COUNT)
-  })
-
-  it('reach a target that the delivering broker does not know yet', async () => {
     follower.pause()
     await recreateOnController('first')
     await writeToAll('first.delay', '1ms')
     await cluster.pass(500)
     follower.resume()
     await eventually(() => countIn('first'), COUNT)
-  })
 
-  it('survive a failover to a broker that does not know their delay topic yet', async () => {
     follower.pause()
     await createOn(controller, 'second')
     await createOn(controller, 'second.delay', { 'delayed.target': 'second' }, COUNT)

@@ -135,8 +135,10 @@ it('a webhook goes on from where it was where its next leader hears of the topic
   await rig.pass(0.2)
   const known = rig.topics.byName.get('orders')!
   rig.topics.byName.delete('orders')
-  await Promise.all([rig.led.leadAnew(), rig.pass(5)])
+  rig.topics.isStale = true
+  await Promise.all([rig.led.leadAnew(), rig.pass(70)])
   rig.topics.byName.set('orders', known)
+  rig.topics.isStale = false
   rig.write()
   await rig.pass(5)
   expect(rig.times.get('a')).toHaveLength(4)

@@ -49,6 +49,8 @@ export class Topics {
   readonly byName = new Map<string, Topic>()
   /** Topics can't be made for now. */
   isFull = false
+  /** While true, `byName` may lack topics, and read barriers fail. */
+  isStale = false
   climate: TopicClimate
   readonly #chance: Chance
   #made = 0
@@ -88,7 +90,7 @@ export class Topics {
       sourceTopics: {
         find: (name) => this.#find(name),
         follow: (source, offset) => this.#follow(process, source, offset),
-        passBarrier: async () => true,
+        passBarrier: async () => !this.isStale,
         offsetAt: async () => null,
         endOf: () => Promise.resolve(null),
         read: () => Promise.resolve(null),
@@ -96,7 +98,7 @@ export class Topics {
       lookups: {
         find: (source, offsets) => this.#lookFor(process, source, offsets),
         configOf: (topicId) => (this.logOf({ topicId, partition: 0 }) === undefined ? null : ({} as never)),
-        passBarrier: async () => true,
+        passBarrier: async () => !this.isStale,
         makeTopic: (name) =>
           process.setTimer(this.#chance.below(50), () => {
             if (!this.isFull && !this.byName.has(name)) this.make(name, 1)

@@ -226,7 +226,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'what is left of a deleted topic stays',
-    edits: [edit('src/broker/partition/local-topics.js', 'deleted.has(log.topicId) || ', '')],
+    edits: [edit('src/broker/partition/local-topics.js', 'isDeleted(log) || ', '')],
   },
   {
     name: 'the journal takes a lack of room in a sync for a full disk',

@@ -14,7 +14,7 @@ import { MetadataNode } from '../metadata/metadata-node.ts'
 import { KEEPS_ALL, type TopicConfig } from '../options/topic-config.ts'
 import { MachinePartition } from '../partition/machine-partition.ts'
 import type { PartitionRegistry } from '../partition/registry.ts'
-import type { ClockedSettings } from './broker-settings.ts'
+import type { BrokerSettings, ClockedSettings } from './broker-settings.ts'
 import { dynamicOption } from './dynamic-number.ts'
 
 /** The segment size of the metadata log, which begins anew from time to time: at most so much is left of what it doesn't need. */

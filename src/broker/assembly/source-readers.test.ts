@@ -11,6 +11,7 @@ it('the partitions of a large source are begun in turns of the event loop', asyn
   const asked: number[] = []
   const system = {
     partitionCount: 1,
+    storeLimit: async () => true,
     positionOf: async (_partition: number, source: PartitionId) => {
       asked.push(source.partition)
       return { source, offset: 0, missed: 0 }

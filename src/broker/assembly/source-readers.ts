@@ -4,11 +4,13 @@ import { Turn } from '../../base/turn.ts'
 import type { InternalTopic } from '../../machine/internal-topic.ts'
 import { SourceReader, type Telling } from '../../machine/system/source-reader.ts'
 import type { OpenSystem, SystemSources } from '../../machine/system/system.ts'
+import { isInternalTopic } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BatchThreads } from '../partition/batch-threads.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/registry.ts'
 import { SourcePartition } from '../partition/source-partition.ts'
+import { SourceLimits } from './source-limits.ts'
 
 /** The dependencies of readers of sources. */
 export interface SourceSurroundings {
@@ -39,6 +41,7 @@ export class SourceReaders {
   readonly #sources: SystemSources
   readonly #around: SourceSurroundings
   readonly #readings = new Map<Partition, Reading>()
+  readonly #limits: SourceLimits
   #isBeginning = false
   #unsubscribe: () => void = () => {}
   #isClosed = false
@@ -48,13 +51,21 @@ export class SourceReaders {
     this.#topic = topic
     this.#sources = sources
     this.#around = around
+    this.#limits = new SourceLimits(
+      system,
+      {
+        limitOf: (partition) => this.#readings.get(partition)?.untilOffset ?? null,
+        drain: (partition, untilOffset) => this.#add(partition, untilOffset),
+      },
+      around,
+    )
   }
 
   start(): void {
     const { metadata, registry } = this.#around
     const ends = [
       registry.onLeadership((partition, isLeading) => {
-        if (isLeading) this.#look(partition)
+        if (isLeading) this.#lead(partition)
         else this.#end(partition)
       }),
       // Partitions have their new config by now.
@@ -67,18 +78,29 @@ export class SourceReaders {
     this.#unsubscribe = () => {
       for (const end of ends) end()
     }
-    for (const partition of registry.partitions()) if (partition.replica.isLed) this.#look(partition)
+    for (const partition of registry.partitions()) if (partition.replica.isLed) this.#lead(partition)
   }
 
   close(): void {
     this.#isClosed = true
     this.#unsubscribe()
+    this.#limits.close()
     for (const { reader } of this.#readings.values()) reader?.close()
   }
 
   /** Whether there may be records that the system has not taken yet: also some that came before its config said otherwise. */
   isReading(partition: Partition): boolean {
     return this.#readings.has(partition)
+  }
+
+  #lead(partition: Partition): void {
+    this.#look(partition)
+    if (!this.isReading(partition) && !isInternalTopic(partition.topic)) this.#limits.check(partition)
+  }
+
+  #add(partition: Partition, untilOffset: number): void {
+    this.#readings.set(partition, { reader: null, untilOffset })
+    if (!this.#isBeginning) void this.#begin()
   }
 
   #end(partition: Partition): void {
@@ -91,9 +113,7 @@ export class SourceReaders {
     const isRead = this.#sources.reads(partition.topic, partition.config)
     const reading = this.#readings.get(partition)
     if (reading === undefined) {
-      if (!isRead) return
-      this.#readings.set(partition, { reader: null, untilOffset: Number.POSITIVE_INFINITY })
-      if (!this.#isBeginning) void this.#begin()
+      if (isRead) this.#add(partition, Number.POSITIVE_INFINITY)
     } else if (isRead !== (reading.untilOffset === Number.POSITIVE_INFINITY)) {
       reading.untilOffset = isRead ? Number.POSITIVE_INFINITY : partition.log.endOffset
       this.#limit(partition, reading)
@@ -101,7 +121,12 @@ export class SourceReaders {
   }
 
   #limit(partition: Partition, { reader, untilOffset }: Reading): void {
-    reader?.readUntil(untilOffset, () => this.#end(partition))
+    if (reader === null) return
+    void this.#limits.store(partition)
+    reader.readUntil(untilOffset, () => {
+      this.#end(partition)
+      void this.#limits.store(partition)
+    })
   }
 
   #readerOf(partition: Partition): SourceReader {

@@ -176,13 +176,8 @@ export class LocalTopics {
       if (current === undefined) return
       const toOpen = this.#toOpen(current)
       await this.#registry.dropOthers(toOpen)
-      try {
-        await this.#registry.open([toOpen])
-      } finally {
-        // A config change does not reach partitions that are still being opened.
-        const latest = this.#metadata.image.topicsById.get(topic.id)
-        if (latest !== undefined) this.#configure(latest)
-      }
+      const latest = this.#metadata.image.topicsById.get(topic.id) ?? current
+      await this.#registry.open([{ ...toOpen, config: this.#metadata.topicConfig(latest) }])
     })
     const settled = opened.then((isOpen) => isOpen && this.#metadata.image.topicsById.has(topic.id))
     this.#opening.set(topic.id, settled)

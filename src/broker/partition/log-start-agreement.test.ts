@@ -101,6 +101,7 @@ test('retention moves the start on the leader, but not on a follower', async () 
       logger: keptLog('warn').logger,
       intervalMs: 1000,
       producerExpirationMs: () => 1000,
+      passBarrier: async () => true,
       neededFrom: () => null,
     }).pass()
   }

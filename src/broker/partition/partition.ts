@@ -22,6 +22,7 @@ import type { TopicConfig } from '../options/topic-config.ts'
 import { type Admission, Admissions, isAdmitted } from './admissions.ts'
 import type { ReplicaNetwork } from './consensus.ts'
 import { Fence } from './fence.ts'
+import { logConfigOf } from './log-config-of.ts'
 import { failedRead, type PartitionRead, ReadFaults } from './partition-read.ts'
 import { PartitionTraffic } from './partition-traffic.ts'
 import { RecentRefusal } from './recent-refusal.ts'
@@ -179,6 +180,12 @@ export class Partition {
       endOffset: this.log.endOffset,
       logAppendTimeMs: logAppendTime ? nowMs : -1,
     }
+  }
+
+  /** Applies the topic's config to this partition and its log, from the next append on. */
+  configure(config: TopicConfig): void {
+    this.config = config
+    this.log.config = logConfigOf(config)
   }
 
   /** Appends a batch that this broker made itself: its machines' events. Same order, same promises. */

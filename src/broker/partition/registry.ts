@@ -49,6 +49,7 @@ interface OpenTopic {
   readonly id: Uuid
   readonly internal: boolean
   readonly partitions: (Partition | undefined)[]
+  config: TopicConfig
   deleted: boolean
 }
 
@@ -233,7 +234,7 @@ export class PartitionRegistry {
       const open = this.#topicOf(topic)
       for (const replica of topic.replicas) {
         if (open.partitions[replica.index] !== undefined) continue
-        opening.push(this.#openPartition(open, replica, topic.config))
+        opening.push(this.#openPartition(open, replica))
         if (opening.length < OPENED_AT_ONCE) continue
         failure = (await this.#leadOpened(opening)) ?? failure
         opening = []
@@ -259,7 +260,7 @@ export class PartitionRegistry {
   /** Opens a log of the broker itself, as `open` does: it has one partition and is found by no name. @throws StorageError */
   async openPrivate(topic: TopicToOpen): Promise<Partition> {
     const open = newTopic(topic)
-    const opened = await this.#openPartition(open, topic.replicas[0]!, topic.config)
+    const opened = await this.#openPartition(open, topic.replicas[0]!)
     this.#private.push(opened.partition)
     await this.#lead([opened])
     return opened.partition
@@ -280,11 +281,10 @@ export class PartitionRegistry {
 
   /** Applies a topic's configuration to its partitions and their logs, from the next append on. */
   configure(topic: string, config: TopicConfig): void {
-    for (const partition of this.#topics.get(topic)?.partitions ?? []) {
-      if (partition === undefined) continue
-      partition.config = config
-      partition.log.config = logConfigOf(config)
-    }
+    const open = this.#topics.get(topic)
+    if (open === undefined) return
+    open.config = config
+    for (const partition of open.partitions) partition?.configure(config)
   }
 
   /** Takes a topic out: no request finds it from now on, and whoever waits on it is told (C15). `delete` comes later. */
@@ -357,10 +357,9 @@ export class PartitionRegistry {
   async #openPartition(
     topic: OpenTopic,
     { index, self, voters, isPreferred }: ReplicaToOpen,
-    config: TopicConfig,
   ): Promise<Opened> {
     const directory = this.#directory!
-    const logConfig = logConfigOf(config)
+    const logConfig = logConfigOf(topic.config)
     const log =
       (await this.#existingLog(topic, index, self)) ??
       (await directory.createPartition({
@@ -375,12 +374,12 @@ export class PartitionRegistry {
     nameLoneVoter(log, self)
     // Where others have what is missing, they are to fill it again.
     if (log.damage !== null && !isRemnant(log, self)) await this.#cutDamage(log)
-    const partition = this.#partitionOf(topic, self, log, config)
+    const partition = this.#partitionOf(topic, self, log)
     this.#network.begin(partition.replica.consensus, isPreferred)
     return { topic, partition }
   }
 
-  #partitionOf(topic: OpenTopic, self: ReplicaId, log: Log, config: TopicConfig): Partition {
+  #partitionOf(topic: OpenTopic, self: ReplicaId, log: Log): Partition {
     const index = log.partition
     const partition: Partition = new Partition({
       topic: topic.name,
@@ -391,7 +390,7 @@ export class PartitionRegistry {
       self,
       network: this.#network,
       producers: this.#producers.get(logKey(topic.name, index))!,
-      config,
+      config: topic.config,
       environment: this.#environment,
       logger: this.#logger,
       awaited: this.#awaited,
@@ -427,7 +426,7 @@ export class PartitionRegistry {
     log.onProgress = null
     await log.replica.drop()
     if (topic!.deleted || topic!.partitions[index] !== partition) return true
-    const renewed = this.#partitionOf(topic!, consensus.self, log, partition.config)
+    const renewed = this.#partitionOf(topic!, consensus.self, log)
     topic!.partitions[index] = renewed
     this.#network.begin(renewed.replica.consensus, false)
     return true
@@ -470,6 +469,7 @@ export class PartitionRegistry {
     await journal.durable(journal.lastLsn)
     for (const { topic, partition } of opened) {
       topic.partitions[partition.index] = partition
+      partition.configure(topic.config)
       if (topic.deleted) partition.replica.markDeleted()
       else if (partition.replica.isLed) this.#tellLeadership(partition, true)
     }
@@ -489,8 +489,8 @@ export class PartitionRegistry {
   }
 }
 
-function newTopic({ name, id, internal }: TopicToOpen): OpenTopic {
-  return { name, id, internal, partitions: [], deleted: false }
+function newTopic({ name, id, internal, config }: TopicToOpen): OpenTopic {
+  return { name, id, internal, config, partitions: [], deleted: false }
 }
 
 function logKey(topic: string, index: number): string {

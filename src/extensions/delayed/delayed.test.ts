@@ -190,6 +190,22 @@ it('records that were sent before delayed.target was taken away become dead lett
   expect(await rig.valuesOf('orders.delay.dlq')).toEqual(['before'])
 })
 
+it('records that were unread when delayed.target was removed become dead letters under the next leader', async () => {
+  await rig.pass(1_000)
+  const transaction = new TransactionalClient(rig.client, 'copier')
+  await rig.done(transaction.findCoordinators('group'))
+  await rig.done(transaction.init())
+  await rig.done(transaction.addPartitions({ 'orders.delay': [0] }))
+  await rig.done(transaction.write('orders.delay', 0, { value: 'before' }))
+  await rig.done(sayTo(rig.broker.port, 'config unset topic orders.delay delayed.target'))
+  await rig.write('orders.delay', [value('after')])
+  await rig.restart()
+  const resumed = new TransactionalClient(rig.client, 'copier')
+  await rig.done(resumed.end(true, transaction.producer))
+  await rig.pass(5_000)
+  expect(await rig.valuesOf('orders.delay.dlq')).toEqual(['before'])
+})
+
 it('a record for which there can be no dead letter waits until it can be delivered', async () => {
   // With three letters more it is no name of a topic.
   const room = 'r'.repeat(249)

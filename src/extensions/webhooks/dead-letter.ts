@@ -2,25 +2,8 @@ import type { EffectRecord, SourceRecord } from '../../machine/system/system-mac
 import type { RecordHeader } from '../../protocol/records.ts'
 import { WEBHOOK_HEADER, WEBHOOK_ID_HEADER } from '../../protocol/webhook-calls.ts'
 import type { AttemptOutcome } from './attempt-record.ts'
-import type { Definition } from './definition.ts'
+import { CONNECT } from './dead-letter-topic.ts'
 import { messageIdOf } from './message/message-id.ts'
-
-/** Ends the name of the topic for what is given up, where a webhook names none. */
-const SUFFIX = '.dlq'
-const CONNECT = '__connect.errors.'
-
-export function letterTopic({ dead_letter: topic }: Definition, source: string): string {
-  return topic ?? source + SUFFIX
-}
-
-/** Returns the webhook and the source topic that a dead letter names, or null if the record is not a dead letter. */
-export function originOfLetter({
-  headers = [],
-}: EffectRecord): { readonly id: string; readonly topic: string } | null {
-  const id = headers.find(({ key }) => key === WEBHOOK_HEADER)
-  const topic = headers.find(({ key }) => key === `${CONNECT}topic`)
-  return id === undefined || topic === undefined ? null : { id: String(id.value), topic: String(topic.value) }
-}
 
 /** A record that was given up, with the headers by which Kafka Connect tells why, and those by which it comes back to this webhook alone. */
 export function deadLetter(record: SourceRecord, id: string, outcome: AttemptOutcome): EffectRecord {

@@ -1,7 +1,7 @@
 import { fieldProblem, LIMIT_FIELDS, limitProblem } from '../../base/rate/definition.ts'
 import { type ApiDefinition, fromApiNames } from './api-names.ts'
 import { Choice } from './choice/choice.ts'
-import { letterTopic } from './dead-letter.ts'
+import { letterTopic } from './dead-letter-topic.ts'
 import type { Definition } from './definition.ts'
 import { secretProblem } from './message/secret.ts'
 import { type Mode, settingsProblem } from './message/settings.ts'

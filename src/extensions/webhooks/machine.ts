@@ -13,7 +13,7 @@ import type { SystemSample } from '../../machine/system/system-metric.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../../protocol/webhook-attempts-topic.ts'
 import { disabledRecord } from './attempt-record.ts'
 import type { Move } from './cursor.ts'
-import { letterTopic, originOfLetter } from './dead-letter.ts'
+import { letterTopic, originOfLetter } from './dead-letter-topic.ts'
 import { bytesOf, CURSOR_BYTES, type HeldWebhook, WebhookBook } from './webhook-book.ts'
 import type {
   KeptSecret,

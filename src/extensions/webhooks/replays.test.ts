@@ -12,6 +12,7 @@ const source = { topicId: 'topic of orders ' as Uuid, partition: 0 }
 const TOPICS: SourceTopics = {
   find: (name) => (name === 'orders' ? { topicId: source.topicId, partitionCount: 1 } : null),
   endOf: async () => ({ startOffset: 3, endOffset: 10, lagMs: 0 }),
+  passBarrier: async () => true,
   offsetAt: async (_, atMs) => Math.min(10, Math.max(3, atMs)),
   read: async () => null,
   follow: async () => null,

@@ -13,6 +13,12 @@ export interface SourcePosition {
   readonly missed: number
 }
 
+/** The offset up to which a source must be read: infinity while its config makes it a source, and null once it is drained. */
+export interface SourceLimit {
+  readonly source: PartitionId
+  readonly untilOffset: number | null
+}
+
 /** A slice of a source, as a reader hands it to one machine: the committed records of an interval that concern it. */
 export interface SourceSlice {
   readonly source: PartitionId
@@ -31,6 +37,18 @@ export class Inbox {
   readonly #noted = new StateMap<string, SourcePosition>()
   /** Further on than what is noted: nothing came of the records between. */
   readonly #seen = new Map<string, SourcePosition>()
+  readonly #limits = new StateMap<string, SourceLimit>()
+
+  /** The limits of the sources that are not drained. */
+  get limits(): readonly SourceLimit[] {
+    return Array.from(this.#limits.entries(), ([, limit]) => limit)
+  }
+
+  /** Returns the event that stores a limit, or no event if the limit is unchanged. */
+  limitEvents({ source, untilOffset }: SourceLimit): OwnEvent[] {
+    const stored = this.#limits.get(partitionKey(source))?.untilOffset ?? null
+    return stored === untilOffset ? [] : [{ kind: 'limit', source, untilOffset }]
+  }
 
   /** null: it has taken nothing yet. */
   positionOf(source: PartitionId): SourcePosition | null {
@@ -54,6 +72,7 @@ export class Inbox {
   /** The topics of which anything was taken, each as often as it has partitions. */
   *topicIds(): Iterable<Uuid> {
     for (const [, { source }] of this.#noted.entries()) yield source.topicId
+    for (const [, { source }] of this.#limits.entries()) yield source.topicId
   }
 
   /** Takes note of progress that may be forgotten: records of which nothing came are looked at again then. */
@@ -71,10 +90,16 @@ export class Inbox {
       const key = partitionKey(event.source)
       this.#noted.set(key, { source: event.source, offset: event.offset, missed: event.missed })
       this.#seen.delete(key)
+    } else if (event.kind === 'limit') {
+      const { source, untilOffset } = event
+      if (untilOffset === null) this.#limits.delete(partitionKey(source))
+      else this.#limits.set(partitionKey(source), { source, untilOffset })
     } else if (event.kind === 'gone') this.#forget(event.topicId)
   }
 
   #forget(topicId: Uuid): void {
+    for (const [key, { source }] of this.#limits.entries())
+      if (source.topicId === topicId) this.#limits.delete(key)
     for (const [key, { source }] of this.#noted.entries())
       if (source.topicId === topicId) {
         this.#noted.delete(key)
@@ -84,5 +109,6 @@ export class Inbox {
 
   *checkpoint(): Generator<OwnEvent, void, undefined> {
     for (const [, position] of this.#noted.entriesOfNow()) yield { kind: 'position', ...position }
+    for (const [, limit] of this.#limits.entriesOfNow()) yield { kind: 'limit', ...limit }
   }
 }

@@ -14,10 +14,10 @@ import type { ShellCommand, ShellQuery, ShellReply, SourceStart } from './shell-
 import type {
   Effect,
   EffectRecord,
-  EffectRoute,
   FoundRecord,
   PartitionId,
   RecordReference,
+  RouteOf,
   SystemDecision,
   SystemMachine,
   SystemNow,
@@ -25,14 +25,6 @@ import type {
 } from './system-machine.ts'
 import type { SystemSample } from './system-metric.ts'
 import { SYSTEM_SIZES, type SystemSizes } from './system-sizes.ts'
-
-/** The routing of effects: which partition a record goes to; see SystemNow.routeOf. `random` is uniform in [0, 1). */
-export type RouteOf = (
-  topic: string,
-  record: EffectRecord,
-  random: () => number,
-  origin?: PartitionId,
-) => EffectRoute
 
 type Asked<Command> = Extract<ShellCommand<Command>, { kind: 'command' }>
 
@@ -191,6 +183,8 @@ export class MachineShell<Command, Event, Reply, Query = never>
       }
       case 'topic-gone':
         return this.topicIds().has(command.topicId) ? this.#handBack(command.topicId, now) : done([])
+      case 'limit':
+        return done(this.inbox.limitEvents(command))
       case 'producer':
         return done(this.outbox.producerId === null ? [command] : [])
       case 'note':
@@ -252,6 +246,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
 
   answer(query: ShellQuery<Query>, now: Now): Reply | ShellReply {
     if (query.kind === 'anybody') return { position: null }
+    if (query.kind === 'limits') return { limits: this.inbox.limits }
     if (query.kind === 'position') return { position: this.inbox.positionOf(query.source) }
     return this.#machine.answer!(query.query, this.#systemNow(now))
   }

@@ -59,6 +59,8 @@ export type OwnEvent =
   | { readonly kind: 'gone'; readonly topicId: Uuid }
   /** The id that this machine's records have in every target, for good. */
   | { readonly kind: 'producer'; readonly producerId: number }
+  /** See SourceLimit. */
+  | { readonly kind: 'limit'; readonly source: PartitionId; readonly untilOffset: number | null }
   /** All of a source before `offset` has been taken; `missed` offsets of it were gone before they could be. */
   | {
       readonly kind: 'position'
@@ -125,6 +127,8 @@ function fieldsOf(event: OwnEvent): unknown[] {
       return [6, event.key, event.requestHash, event.atMs, event.reply]
     case 'token':
       return [7, event.lock, event.token, event.forgotten]
+    case 'limit':
+      return [8, ...idOf(event.source), event.untilOffset]
   }
 }
 
@@ -167,6 +171,8 @@ function eventOf(fields: unknown[]): OwnEvent | null {
       const [, lock, token, forgotten] = fields as [number, string, number, string | null]
       return { kind: 'token', lock, token, forgotten }
     }
+    case 8:
+      return { kind: 'limit', source: id(), untilOffset: fields[3] as number | null }
     default:
       return null
   }

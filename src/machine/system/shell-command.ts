@@ -1,6 +1,6 @@
 import type { IdempotencyKey } from '../../base/idempotency-key.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { SourcePosition, SourceSlice } from './inbox.ts'
+import type { SourceLimit, SourcePosition, SourceSlice } from './inbox.ts'
 import type { KeyRefusal } from './kept-answers.ts'
 import type { FenceRefusal, KnownFence } from './seen-tokens.ts'
 import type { FoundRecord, PartitionId } from './system-machine.ts'
@@ -30,6 +30,7 @@ export type ShellCommand<Command> =
   | { readonly kind: 'topic-gone'; readonly topicId: Uuid }
   /** A source begins there now, and would begin at `wantedStart` by retention. The answer says what the machine still needs of it. */
   | ({ readonly kind: 'source-start' } & SourceStart)
+  | ({ readonly kind: 'limit' } & SourceLimit)
   | { readonly kind: 'producer'; readonly producerId: number }
   | { readonly kind: 'note' }
 
@@ -58,10 +59,15 @@ export interface NeededReply {
   readonly isPartial?: boolean
 }
 
-export type ShellReply = PositionReply | NeededReply | KeyRefusal | FenceRefusal
+export interface LimitsReply {
+  readonly limits: readonly SourceLimit[]
+}
+
+export type ShellReply = PositionReply | LimitsReply | NeededReply | KeyRefusal | FenceRefusal
 
 export type ShellQuery<Query> =
   | { readonly kind: 'query'; readonly query: Query }
   | { readonly kind: 'position'; readonly source: PartitionId }
+  | { readonly kind: 'limits' }
   /** Answered by whoever serves. */
   | { readonly kind: 'anybody' }

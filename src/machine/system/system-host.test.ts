@@ -28,6 +28,7 @@ import { SystemHost } from './system-host.ts'
 import type { Effect, PartitionId, SourceRecord, SystemNow } from './system-machine.ts'
 import { SYSTEM_SIZES, type SystemSizes } from './system-sizes.ts'
 
+const NO_LOOKUPS = { find: async () => null, passBarrier: async () => true, configOf: () => null }
 const OUTPUT = 'output-topic-id!' as Uuid
 const SOURCE: PartitionId = { topicId: 'source-topic-id!' as Uuid, partition: 0 }
 
@@ -236,11 +237,7 @@ describe('an effect', () => {
         return isMissed ? { events: [], missingTopic: 'letters' } : super.undeliverable(effect, now)
       }
     }
-    const lookups = {
-      find: async () => null,
-      configOf: () => null,
-      makeTopic: (name: string) => made.push(name),
-    }
+    const lookups = { ...NO_LOOKUPS, makeTopic: (name: string) => made.push(name) }
     const { host, log, add, target, machine, environment } = rig({ Machine: Missing, lookups })
     await host.lead(0, log)
     target.answer = { kind: 'gone' }

@@ -16,9 +16,9 @@ import type { AgendaOwner, OpenAgenda } from '../moments/agenda.ts'
 import type { Caller } from '../runtime.ts'
 import { DueMoments, makeMissingTopics } from './due-moments.ts'
 import { fenceProblem, neverGivenProblem } from './fence-problem.ts'
-import type { SourcePosition, SourceSlice } from './inbox.ts'
+import type { SourceLimit, SourcePosition, SourceSlice } from './inbox.ts'
 import { isKeyRefusal, keyProblem } from './key-problem.ts'
-import { MachineShell, type RouteOf } from './machine-shell.ts'
+import { MachineShell } from './machine-shell.ts'
 import type { OutgoingEffects } from './outcome.ts'
 import { type ShellEvent, shellCodec } from './own-event.ts'
 import { PoisonPills } from './poison-pills.ts'
@@ -26,6 +26,7 @@ import type { RecordLookups } from './record-lookups.ts'
 import { isFenceRefusal, type KnownFence } from './seen-tokens.ts'
 import { type EffectTargets, Sender } from './sender.ts'
 import type {
+  LimitsReply,
   NeededReply,
   PositionReply,
   ShellCommand,
@@ -35,7 +36,7 @@ import type {
 } from './shell-command.ts'
 import type { SourceTakers, Taken } from './source-reader.ts'
 import type { SourceTopics } from './source-topics.ts'
-import type { BeginSystem, PartitionId, SystemMachine } from './system-machine.ts'
+import type { BeginSystem, PartitionId, RouteOf, SystemMachine } from './system-machine.ts'
 import type { SystemMetric, SystemSample } from './system-metric.ts'
 import { SYSTEM_SIZES, type SystemSizes } from './system-sizes.ts'
 import type { SystemWorker, WorkerSurroundings } from './system-worker.ts'
@@ -364,6 +365,22 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
     if (isRefused(reply)) return reply
     const { position, isTooCoarse } = reply as PositionReply
     return isTooCoarse === true ? 'too-coarse' : position
+  }
+
+  /** Stores how far a source must be read. Resolves to whether that is committed. */
+  async storeLimit(limit: SourceLimit): Promise<boolean> {
+    const machine = limit.source.partition % this.partitionCount
+    return !isRefused(await this.#host.submitTo(machine, { kind: 'limit', ...limit }))
+  }
+
+  /** Resolves to the limits of all sources that are not drained, or to null if a machine is unavailable. */
+  async storedLimits(): Promise<readonly SourceLimit[] | null> {
+    const replies = await Promise.all(
+      Array.from({ length: this.partitionCount }, (_, machine) =>
+        this.#host.queryTo(machine, { kind: 'limits' }),
+      ),
+    )
+    return replies.some(isRefused) ? null : replies.flatMap((reply) => (reply as LimitsReply).limits)
   }
 
   /**

@@ -28,6 +28,14 @@ export interface EffectRecord {
 /** The partition that a record goes to, or why it can't: there is no such topic but perhaps an internal one, or it takes no records without a key. */
 export type EffectRoute = PartitionId | 'no-topic' | 'needs-key'
 
+/** The routing of effects: which partition a record goes to; see SystemNow.routeOf. `random` is uniform in [0, 1). */
+export type RouteOf = (
+  topic: string,
+  record: EffectRecord,
+  random: () => number,
+  origin?: PartitionId,
+) => EffectRoute
+
 /** An effect of a decision: records for one partition, in order, each to be there exactly once. */
 export interface Effect {
   readonly target: PartitionId

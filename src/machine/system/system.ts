@@ -12,14 +12,20 @@ import type { InternalTopic } from '../internal-topic.ts'
 import type { EventCodec } from '../machine.ts'
 import type { Agenda } from '../moments/agenda.ts'
 import type { Caller } from '../runtime.ts'
-import type { RouteOf } from './machine-shell.ts'
 import type { RecordLookups } from './record-lookups.ts'
 import type { EffectTargets } from './sender.ts'
 import type { SourceConfig } from './source-config.ts'
 import type { BeginDigest } from './source-digest.ts'
 import type { SourceTopics } from './source-topics.ts'
 import { type Agendas, SystemHost } from './system-host.ts'
-import type { PartitionId, SourceRecord, SystemDecision, SystemMachine, SystemNow } from './system-machine.ts'
+import type {
+  PartitionId,
+  RouteOf,
+  SourceRecord,
+  SystemDecision,
+  SystemMachine,
+  SystemNow,
+} from './system-machine.ts'
 import type { SystemMetric } from './system-metric.ts'
 import type { SystemSizes } from './system-sizes.ts'
 import type { SystemWorker, WorkerSurroundings } from './system-worker.ts'
@@ -283,6 +289,8 @@ export type OpenSystem = Pick<
   | 'partitionOf'
   | 'positionOf'
   | 'take'
+  | 'storeLimit'
+  | 'storedLimits'
   | 'topicDeleted'
   | 'neededFrom'
   | 'neededByAny'

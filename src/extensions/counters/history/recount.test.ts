@@ -21,6 +21,7 @@ function topicOf(amounts: readonly number[], startOffset = 0): SourceTopics {
   return {
     find: () => SOURCE,
     endOf: async () => null,
+    passBarrier: async () => true,
     offsetAt: async () => null,
     follow: async () => null,
     read: async (_source, offset) => {

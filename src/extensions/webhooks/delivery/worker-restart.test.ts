@@ -53,6 +53,7 @@ function workerOf(
       follow: () => new Promise(() => {}),
       read: async () => null,
       endOf: async () => null,
+      passBarrier: async () => true,
       offsetAt: async () => null,
     },
     lookups: {
@@ -60,6 +61,7 @@ function workerOf(
         await new Promise<void>((resolve) => environment.setTimer(FIND_MS, resolve))
         return { records: offsets.map(recordAt), endOffset: offsets.at(-1)! + 1 }
       },
+      passBarrier: async () => true,
       configOf: () => null,
       makeTopic() {},
     },
