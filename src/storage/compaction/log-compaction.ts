@@ -330,6 +330,7 @@ export class LogCompaction {
       }
       if (!filter.isChanged && group.length === 1) return
       await this.#changing(() => file.sync(), path)
+      this.#checkStopped(run)
       const { batches } = this.#log
       if (filter.purgedEnd > 0) await this.#context.journal.durable(batches.raisePurgedEnd(filter.purgedEnd))
       this.#checkStopped(run)
