@@ -104,7 +104,7 @@ function linesOf(name: string, bytes: Buffer): Record<string, unknown>[] | null 
   }
   if (name.startsWith('raft.journal')) return journalLines(bytes)
   if (name.startsWith('raft.snapshot')) return snapshotLines(bytes)
-  if (/checkpoint$|^partition\.metadata$|^meta\.properties$|^\.lock$/.test(name))
+  if (/checkpoint$|^raft\.lsn$|^partition\.metadata$|^meta\.properties$|^\.lock$/.test(name))
     return bytes
       .toString('utf8')
       .trimEnd()
@@ -155,6 +155,8 @@ function snapshotLines(bytes: Buffer): Record<string, unknown>[] {
     ...rest,
     topicId: uuidToString(topicId),
     marks: marks.list(),
+    segments: Object.fromEntries(rest.segments),
+    txnIndexCrcs: Object.fromEntries(rest.txnIndexCrcs),
   }))
 }
 

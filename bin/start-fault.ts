@@ -8,6 +8,7 @@ import { PeerRefusedError } from '../src/broker/peers/refusal.ts'
 import { formatAddress } from '../src/client/address.ts'
 import { TlsError } from '../src/security/tls/tls-options.ts'
 import { StorageError } from '../src/storage/files/storage-error.ts'
+import { isJournalPath, JOURNAL_ADVICE } from '../src/storage/inspection/journal-advice.ts'
 import { CliError, EXIT_USAGE } from './exit-code.ts'
 
 interface SystemError extends Error {
@@ -55,7 +56,8 @@ function storageFault(error: StorageError, directory: string): string {
     case 'mismatch':
       return `${error.message} (the data directory belongs to another broker: choose a different one with --data)`
     case 'corrupt':
-      return `${error.message} (the data is corrupt: run 'millrace log check', restore a backup or, in a cluster, start with an empty --data directory and --join)`
+      if (isJournalPath(error.path)) return `${error.message} (${JOURNAL_ADVICE})`
+      return `${error.message} (the data is corrupt: run 'millrace log check'. In a cluster, start with an empty --data directory and --join; on a single broker, restore a backup)`
     default:
       return (isSystemError(error.cause) ? directoryFault(error.cause, directory) : null) ?? error.message
   }

@@ -113,7 +113,7 @@ describe('log check', () => {
     const [first, last] = [LOG, await lastLog(fileSystem)].map((path) => path.replace('.log', '.txnindex'))
     for (const path of [first!, last!]) fileSystem.poke(path, 0, Buffer.alloc(20))
     const { lines } = await check(fileSystem)
-    expect(lines).toContain(`damaged: ${first} at byte 0: invalid entry in the index of aborted transactions`)
+    expect(lines).toContain(`stale: ${first} at byte 0: invalid entry in the index of aborted transactions`)
     expect(lines).toContain(`torn: ${last} at byte 0: invalid entry in the index of aborted transactions`)
   })
 
@@ -123,6 +123,10 @@ describe('log check', () => {
     const { exitCode, out } = await check(fileSystem)
     expect(exitCode).toBe(1)
     expect(out).toMatch(/^damaged: \/data\/raft.journal at byte \d+: /m)
+    const io = new FakeIo()
+    await logRepair(io, false, fileSystem, '/data', {})
+    expect(io.notes.join()).toContain('never with an older copy')
+    expect(io.notes.join()).not.toContain('restore')
   })
 
   it('takes a partition or one file alone, and refuses what is neither', async () => {

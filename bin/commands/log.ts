@@ -7,6 +7,7 @@ import { StorageError } from '../../src/storage/files/storage-error.ts'
 import { lossesOf } from '../../src/storage/inspection/accepted-loss.ts'
 import type { Finding, FindingKind, Remedy } from '../../src/storage/inspection/finding.ts'
 import { inspectionTarget } from '../../src/storage/inspection/inspection-target.ts'
+import { isJournalPath, JOURNAL_ADVICE } from '../../src/storage/inspection/journal-advice.ts'
 import { type CheckReport, checkLog } from '../../src/storage/inspection/log-check.ts'
 import { applyRemedy, keptAt, remediesOf } from '../../src/storage/inspection/log-repair.ts'
 import {
@@ -89,7 +90,7 @@ export async function logRepair(
       else await io.out(`${done ? 'done:' : 'would'} ${remedyText(remedy)}\n`)
     }
     const damaged = before.findings.filter(({ kind }) => kind === 'damaged').length
-    if (damaged > 0) {
+    if (damaged > 0 && !hasDamagedJournal(before)) {
       io.note(
         `cannot repair ${damaged} damaged ${damaged === 1 ? 'location' : 'locations'} without losing data: restore the files from a backup, or discard the damaged records with --accept-loss`,
       )
@@ -118,7 +119,7 @@ const ACTION_NAMES: Readonly<Record<Remedy['action'], string>> = {
 const REFILLED =
   "other brokers have replicas of this data: if one is intact, delete the damaged partition's directory here instead of using --accept-loss, and this broker will replicate it again on startup"
 
-/** Says which records are not there any more, and with `isDone` has the logs go on without them. Resolves to how many offsets that are. */
+/** Says which records are not there any more, and with `isDone` has the logs go on without them. Resolves to 0 if nothing is missing. */
 async function acceptLosses(
   io: Io,
   json: boolean,
@@ -128,9 +129,16 @@ async function acceptLosses(
 ): Promise<number> {
   let count = 0
   let hasOthers = false
+  let missingCount = 0
   for (const loss of await lossesOf(fileSystem, path)) {
     hasOthers ||= loss.lost.length > 0 && othersOf(loss.group).length > 0
     if (isDone) await loss.accept()
+    if (loss.isMissing) {
+      missingCount++
+      io.note(
+        `${isDone ? 'recreated' : 'would recreate'} the missing directory of ${loss.topic} [${loss.partition}], without its records`,
+      )
+    }
     for (const { from, to } of loss.lost) {
       count += to - from
       const { topic, partition } = loss
@@ -142,13 +150,13 @@ async function acceptLosses(
       }
     }
   }
-  if (count === 0) io.note('no records are missing, so --accept-loss has no effect')
+  if (count + missingCount === 0) io.note('no records are missing, so --accept-loss has no effect')
   else if (!isDone)
     io.note(
       `dry run: ${count} ${count === 1 ? 'offset' : 'offsets'} would be left permanently empty by --accept-loss. Look for the damaged or missing records in a backup or on another broker first, then pass --yes to discard them`,
     )
   if (hasOthers && !isDone) io.note(REFILLED)
-  return count
+  return count + missingCount
 }
 
 /** Says which logs other brokers have copies of, and with `isDone` has them go on without those. Resolves to their number. */
@@ -271,6 +279,10 @@ async function check(
   }
 }
 
+function hasDamagedJournal({ findings }: CheckReport): boolean {
+  return findings.some(({ kind, path }) => kind === 'damaged' && isJournalPath(path))
+}
+
 /** Damage that is only a note is none. */
 function exitCodeOf(report: CheckReport): number {
   return report.findings.some(({ kind }) => kind !== 'note') ? EXIT_FAILED : EXIT_OK
@@ -293,6 +305,7 @@ async function tellReport(io: Io, json: boolean, report: CheckReport): Promise<v
   await io.out(
     `${partitions} partition${partitions === 1 ? '' : 's'}, ${segments} segment${segments === 1 ? '' : 's'}, ${batches} batches, ${records} records, ${formatBytes(bytes)}: ${verdict(report)}\n`,
   )
+  if (hasDamagedJournal(report)) io.note(`the journal cannot be repaired: ${JOURNAL_ADVICE}`)
 }
 
 function findingLine(io: Io, { kind, path, position, what }: Finding): string {
@@ -357,7 +370,11 @@ function storageFault(error: unknown): unknown {
         `the data directory is locked: ${error.message}; stop that process first ('millrace log dump' works while a broker is running)`,
       )
     default:
-      return new CliError(error.message)
+      return new CliError(
+        error.fault === 'corrupt' && isJournalPath(error.path)
+          ? `${error.message} (${JOURNAL_ADVICE})`
+          : error.message,
+      )
   }
 }
 

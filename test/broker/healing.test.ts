@@ -71,9 +71,10 @@ describe('a batch that the disk has changed', () => {
       flip(hurt, at + bytes.length / BATCHES + 9)
       await cluster.until(() => isHealed(hurt))
       expect(hurt.broker.fileSystem.peek(PATH).equals(bytes)).toBe(true)
-      const again = await cluster.done(fetchOne(leader.client, 't', { fetchOffset: 3 }))
+      const again = await cluster.done(fetchOne(hurt.client, 't', { fetchOffset: 3 }, { rackId: 'any' }))
       expect(again.errorCode).toBe(0)
-      expect(await cluster.leaderOf('t')).toBe(leader)
+      // Only a corrupt leader hands over.
+      expect((await cluster.leaderOf('t', hurt)) === leader).toBe(role === 'follower')
     },
   )
 
@@ -88,7 +89,7 @@ describe('a batch that the disk has changed', () => {
     await cluster.until(() => isHealed(leader))
     const healed = leader.broker.fileSystem.peek(PATH)
     expect(healed.subarray(-6 * size).equals(bytes.subarray(-6 * size))).toBe(true)
-    const again = await cluster.done(fetchOne(leader.client, 't', { fetchOffset: 7 }))
+    const again = await cluster.done(fetchOne(leader.client, 't', { fetchOffset: 7 }, { rackId: 'any' }))
     expect(again.errorCode).toBe(0)
   })
 
@@ -129,6 +130,37 @@ describe('a batch that the disk has changed', () => {
     expect(errorCode).toBe(ERROR_CODES.CORRUPT_MESSAGE)
   })
 })
+
+test('repair starts when the scrubber finds damage, not at the end of its weekly pass', async () => {
+  const { leader, bytes } = await filled({})
+  const hurt = cluster.members.find((member) => member !== leader)!
+  await cluster.done(hurt.broker.restartInPlace(async () => flip(hurt, 5000)))
+  const startMs = cluster.environment.monotonicMs()
+  await cluster.until(() => isHealed(hurt) || cluster.environment.monotonicMs() > startMs + 10_000)
+  expect(hurt.broker.fileSystem.peek(PATH).equals(bytes)).toBe(true)
+})
+
+test.each(['delete', 'compact'])(
+  'a lost middle segment is copied from another replica: cleanup.policy=%s',
+  async (policy) => {
+    cluster = await MemoryCluster.start({ 'log.cleaner.backoff.ms': '200' })
+    await cluster.createTopic('t', { 'cleanup.policy': policy, 'segment.bytes': '1048576' })
+    const leader = await cluster.leaderOf('t')
+    for (const key of 'abc') {
+      const record = { timestamp: Date.now(), key: Buffer.from(key), value: Buffer.alloc(600_000) }
+      await cluster.done(produce(leader.client, 't', encodeBatch({ records: [record] })))
+    }
+    const hurt = cluster.members.find((member) => member !== leader)!
+    await cluster.pass(500)
+    const disk = hurt.broker.fileSystem
+    const path = '/data/t-0/00000000000000000001.log'
+    const bytes = disk.peek(path)
+    await cluster.done(hurt.broker.restartInPlace(() => disk.unlink(path)))
+    expect(hurt.lines.join()).toContain('a segment file is missing or truncated')
+    while ((await disk.stat(path))?.byteLength !== bytes.length) await cluster.pass(100)
+    expect(disk.peek(path).equals(bytes)).toBe(true)
+  },
+)
 
 test('a file of a log that somebody has removed comes back from the other replicas when it is read', async () => {
   const { leader, bytes } = await filled({})

@@ -76,7 +76,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a stop waits for room in the journal',
     edits: [
-      edit('src/storage/journal/journal.js', 'write, () => this.#isClosing', 'write, () => false'),
+      edit('src/storage/journal/journal.js', '(write), () => this.#isClosing', '(write), () => false'),
       edit('src/storage/journal/journal.js', 'const ROOM_BYTES_MIN = 131072;', 'const ROOM_BYTES_MIN = 0;'),
       edit('src/storage/journal/journal.js', 'const ROOM_BYTES = 262144;', 'const ROOM_BYTES = 1;'),
     ],

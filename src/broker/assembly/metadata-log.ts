@@ -3,6 +3,7 @@ import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../base/replic
 import type { Uuid } from '../../base/uuid.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
+import { isUnreadable, StorageError } from '../../storage/files/storage-error.ts'
 import { readRecoveries } from '../../storage/inspection/unsafe-recovery.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { ClusterMember } from '../cluster/cluster-member.ts'
@@ -14,6 +15,7 @@ import { MetadataNode } from '../metadata/metadata-node.ts'
 import { KEEPS_ALL, type TopicConfig } from '../options/topic-config.ts'
 import { MachinePartition } from '../partition/machine-partition.ts'
 import type { PartitionRegistry } from '../partition/registry.ts'
+import { isRemnant } from '../partition/replica.ts'
 import type { BrokerSettings, ClockedSettings } from './broker-settings.ts'
 import { dynamicOption } from './dynamic-number.ts'
 
@@ -31,6 +33,7 @@ export async function openMetadata(
   const { clusterId, directoryId } = directory
   const { member, hasJoined } = cluster
   const self = selfIn(directory, options.nodeId)
+  await verifyMetadataLog(directory)
   const partition = await registry.openPrivate({
     name: METADATA_TOPIC,
     id: METADATA_TOPIC_ID,
@@ -83,6 +86,27 @@ export async function openMetadata(
   })
   metadata.onClose(() => duties.close())
   return metadata
+}
+
+/**
+ * Reads the whole metadata log before anything is derived from it. A corrupt log that has other replicas is marked as
+ * damaged, so that it is replicated again. @throws StorageError `corrupt` if the log is damaged and has no other replica
+ */
+async function verifyMetadataLog(directory: DataDirectory): Promise<void> {
+  const log = directory.get(METADATA_TOPIC, 0)
+  if (log === undefined) return
+  try {
+    await log.forEachBatchFrom(log.startOffset, () => {})
+  } catch (error) {
+    if (!isUnreadable(error)) throw error
+    log.replica.foundDamaged(error)
+  }
+  if (log.damage !== null && isRemnant(log, selfIn(directory, directory.nodeId)))
+    throw new StorageError(
+      'corrupt',
+      log.path,
+      `the only copy of the metadata log is damaged: ${log.damage.message}`,
+    )
 }
 
 /** The name of the replica of the metadata log here: there is one in each directory. */

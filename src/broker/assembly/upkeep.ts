@@ -85,7 +85,7 @@ function startScrubber(
 ): Scrubber {
   const copies: OtherCopies = {
     of: (partition) => member?.copiesOf(partition) ?? [],
-    leadElsewhere: async (partition) => member?.leadElsewhere(partition),
+    leadElsewhere: async (partition, node) => member?.leadElsewhere(partition, node),
   }
   const scrubber = new Scrubber({
     registry,

@@ -5,7 +5,6 @@ import type { Network } from '../../base/network.ts'
 import type { ReplicaId } from '../../base/replica-id.ts'
 import { type Uuid, uuidFromRandom } from '../../base/uuid.ts'
 import type { DirectoryHealth } from '../../storage/files/directory-health.ts'
-import type { BatchSource } from '../../storage/recovery/segment-mend.ts'
 import { dutiesOf } from '../metadata/broker-duty.ts'
 import type { BrokerImage, PeerAddress } from '../metadata/broker-image.ts'
 import { featuresFault, OWN_FEATURES } from '../metadata/features.ts'
@@ -15,6 +14,7 @@ import type { BrokerAddresses, MetadataNode } from '../metadata/metadata-node.ts
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { hostAndPortOf } from '../options/host-and-port.ts'
 import type { CopyRules } from '../partition/copy-pace.ts'
+import type { ReplicaSource } from '../partition/healer.ts'
 import { MachinePartition } from '../partition/machine-partition.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/registry.ts'
@@ -289,15 +289,16 @@ export class ClusterMember {
   }
 
   /** The copies of a partition that other brokers have, to be read from where the one here is damaged. */
-  copiesOf(partition: Partition): readonly BatchSource[] {
+  copiesOf(partition: Partition): readonly ReplicaSource[] {
     return this.#ranges?.sourcesOf(partition) ?? []
   }
 
   readonly #mayLead = (node: number): boolean => this.peers.isConnected(node) && !this.#leaving.has(node)
 
-  /** Has another broker lead a partition, where one can. */
-  async leadElsewhere(partition: Partition): Promise<void> {
-    await handOver([partition], this.#setting.environment, LEAD_ELSEWHERE_MS, this.#mayLead)
+  /** Transfers the leadership of a partition to the broker `successor`, if that broker can take it. */
+  async leadElsewhere(partition: Partition, successor: number): Promise<void> {
+    const mayLead = (node: number): boolean => node === successor && this.#mayLead(node)
+    await handOver([partition], this.#setting.environment, LEAD_ELSEWHERE_MS, mayLead)
   }
 
   /** Rejects when the cluster has removed this broker. To be asked once the metadata are followed. */

@@ -1,7 +1,7 @@
 import { bytesOf } from '../../base/byte-source.ts'
 import { nodeOfReplica } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { BatchSource } from '../../storage/recovery/segment-mend.ts'
+import type { ReplicaSource } from '../partition/healer.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/registry.ts'
 import { isUuid } from '../peers/fields.ts'
@@ -38,11 +38,14 @@ export class RangeReads {
   }
 
   /** The other replicas of a partition that are there, each as a source of what is missing here; the leader's is the first. */
-  sourcesOf({ topicId, index, replica }: Partition): BatchSource[] {
+  sourcesOf({ topicId, index, replica }: Partition): ReplicaSource[] {
     const { voters, self, leader } = replica.consensus
     const others = voters.current.filter((voter) => voter !== self && voter !== leader)
     const nodes = (leader === null || leader === self ? others : [leader, ...others]).map(nodeOfReplica)
-    return nodes.map((node) => (from, to) => this.#ask(node, { topicId, partition: index, from, to }))
+    return nodes.map((node) => ({
+      node,
+      read: (from, to) => this.#ask(node, { topicId, partition: index, from, to }),
+    }))
   }
 
   async #ask(node: number, request: Request): Promise<Buffer | null> {

@@ -2,13 +2,15 @@ import { AssertionError } from '../../base/assert.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { wholeBatchesIn } from '../../protocol/record-batch-run.ts'
+import type { LostOffsets } from '../../storage/log/corruptions.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Segment } from '../../storage/log/segment.ts'
 import { type BatchSource, SegmentMend } from '../../storage/recovery/segment-mend.ts'
 import type { Partition } from './partition.ts'
 import type { PartitionRegistry } from './registry.ts'
 
-/** The time after which it is tried again where nobody had what is missing. */
+/** The delay before a failed repair is retried. It doubles after each attempt, up to the maximum. */
+const RETRY_MS_MIN = 250
 const RETRY_MS = 30_000
 /** Pause between two reads of a copy that is only looked at. */
 const PAUSE_MS = 20
@@ -20,14 +22,22 @@ interface Damaged {
   readonly segment: Segment
   /** The offset up to which the log was committed when nobody had what is missing; -1: that was not asked yet. */
   committedEnd: number
+  /** When `committedEnd` last changed. */
+  committedSinceMs: number
+}
+
+/** A partition's replica on another broker, from which committed batches can be read. */
+export interface ReplicaSource {
+  readonly node: number
+  readonly read: BatchSource
 }
 
 /** The copies of partitions that other brokers have. */
 export interface OtherCopies {
   /** Each as a source; the leader's is the first. */
-  of(partition: Partition): readonly BatchSource[]
-  /** Has another broker lead, where one can. */
-  leadElsewhere(partition: Partition): Promise<void>
+  of(partition: Partition): readonly ReplicaSource[]
+  /** Transfers the leadership to the broker `node`, if that broker can take it. */
+  leadElsewhere(partition: Partition, node: number): Promise<void>
 }
 
 /**
@@ -43,6 +53,9 @@ export class Healer {
   readonly #registry: PartitionRegistry
   readonly #copies: OtherCopies
   #damaged: Damaged[] = []
+  #retryMs = RETRY_MS_MIN
+  /** The earliest time of each partition's next handover. It limits the rate if several replicas are corrupt. */
+  readonly #nextHandOverMs = new WeakMap<Partition, number>()
   #timer: Timer | null = null
   #working: Promise<void> | null = null
   #isClosed = false
@@ -57,13 +70,28 @@ export class Healer {
     this.#logger = options.logger
     this.#registry = options.registry
     this.#copies = options.copies
+    options.registry.onLeadership((partition, isLeading) => {
+      // Deferred, because the listener runs inside the Raft group's callback.
+      if (isLeading && partition.log.corruptions.count > 0) queueMicrotask(() => this.addCorrupt(partition))
+    })
   }
 
-  /** The segment has been found damaged. */
+  /** Starts the repair of a corrupt segment, and hands over the leadership if this broker has it. */
   add(partition: Partition, segment: Segment): void {
-    if (this.#isClosed || this.#damaged.some((other) => other.segment === segment)) return
-    this.#damaged.push({ partition, segment, committedEnd: -1 })
+    if (this.#isClosed) return
+    void this.#handOver(partition)
+    if (this.#damaged.some((other) => other.segment === segment)) return
+    this.#damaged.push({ partition, segment, committedEnd: -1, committedSinceMs: 0 })
+    this.#retryMs = RETRY_MS_MIN
     this.#work()
+  }
+
+  /** Starts the repair of every segment of a partition that has a known corrupt range. */
+  addCorrupt(partition: Partition): void {
+    const { corruptions, batches } = partition.log
+    if (corruptions.count === 0) return
+    for (const segment of batches.segments.list.slice(0, -1))
+      if (corruptions.within(segment.baseOffset, segment.endOffset).length > 0) this.add(partition, segment)
   }
 
   /** Resolves when nothing is being written any more. */
@@ -78,8 +106,9 @@ export class Healer {
     this.#timer?.cancel()
     this.#working = this.#healAll().finally(() => {
       this.#working = null
-      if (this.#damaged.length > 0 && !this.#isClosed)
-        this.#timer = this.#environment.setTimer(RETRY_MS, () => this.#work())
+      if (this.#damaged.length === 0 || this.#isClosed) return
+      this.#timer = this.#environment.setTimer(this.#retryMs, () => this.#work())
+      this.#retryMs = Math.min(RETRY_MS, 2 * this.#retryMs)
     })
   }
 
@@ -98,8 +127,19 @@ export class Healer {
     const { partition, segment } = damaged
     const { log, topic, index, config } = partition
     const fields = { topic, partition: index, path: segment.logPath }
-    const sources = this.#copies.of(partition)
-    if (sources.length === 0 || !log.batches.segments.list.includes(segment)) return true
+    const sources = this.#copies.of(partition).map(({ read }) => read)
+    if (sources.length === 0 || log.refusal() === 'closed') return true
+    if (!log.batches.segments.list.includes(segment)) {
+      // Compaction may have moved the corrupt batch to another segment.
+      this.addCorrupt(partition)
+      return true
+    }
+    await this.#handOver(partition)
+    // Only committed records are the same on all replicas. After a restart, the high watermark is not known at first.
+    if (log.corruptions.readEnd(log.highWatermark) < segment.endOffset) {
+      this.#giveWay(damaged)
+      return false
+    }
     try {
       if (log.cleanedEnd !== null || config.isCompacted) return await this.#renew(partition)
       const mend = new SegmentMend(log, segment, { sources, isStopped: () => this.#isClosed })
@@ -122,6 +162,23 @@ export class Healer {
     }
   }
 
+  /** Transfers the leadership of a corrupt log to a replica that can serve the corrupt ranges, if there is one. */
+  async #handOver(partition: Partition): Promise<void> {
+    const { log, topic, index, replica } = partition
+    const nowMs = this.#environment.monotonicMs()
+    if (!replica.isLed || nowMs < (this.#nextHandOverMs.get(partition) ?? nowMs)) return
+    const ranges = log.corruptions.within(log.startOffset, log.highWatermark)
+    if (ranges.length === 0) return
+    this.#nextHandOverMs.set(partition, nowMs + ELECTION_MS)
+    for (const { node, read } of this.#copies.of(partition)) {
+      if (!(await canServe(read, ranges, log)) || this.#isClosed || !replica.isLed) continue
+      await this.#copies.leadElsewhere(partition, node)
+      if (replica.consensus.isLeading) continue
+      this.#logger.warn('handed over the leadership of a corrupt log', { topic, partition: index, to: node })
+      return
+    }
+  }
+
   /**
    * Only what is committed is brought back. Where a leader has committed nothing for long, and what comes next is damaged, its followers can't be sent
    * that: another one is to lead, which has it, or goes on without it. Where no other one can lead this one does again.
@@ -130,10 +187,13 @@ export class Healer {
     const { log, topic, index, replica } = damaged.partition
     const { highWatermark, endOffset } = log
     const from = log.corruptions.readEnd(highWatermark)
-    const hasWaited = damaged.committedEnd === highWatermark
+    const nowMs = this.#environment.monotonicMs()
+    const hasMoved = damaged.committedEnd !== highWatermark
+    if (!hasMoved && nowMs - damaged.committedSinceMs < RETRY_MS) return
     damaged.committedEnd = highWatermark
+    damaged.committedSinceMs = nowMs
     if (replica.consensus.leader === null) log.replica.stickAt(null)
-    if (!hasWaited || !replica.consensus.isLeading || from >= endOffset) return
+    if (hasMoved || !replica.consensus.isLeading || from >= endOffset) return
     this.#logger.error(
       'uncommitted records are corrupt; stepping down as leader so that another replica takes over, possibly without those records',
       { topic, partition: index, from, endOffset },
@@ -149,15 +209,16 @@ export class Healer {
     // Deleted meanwhile, or a log of the broker itself.
     if (this.#registry.get(topic, index) !== partition) return true
     if (consensus.isLeading) {
-      const areWhole = await Promise.all(this.#copies.of(partition).map((copy) => this.#isWhole(copy, log)))
+      const copies = this.#copies.of(partition)
+      const areWhole = await Promise.all(copies.map(({ read }) => this.#isWhole(read, log)))
       if (!areWhole.includes(true)) return false
-      await this.#copies.leadElsewhere(partition)
+      await this.#copies.leadElsewhere(partition, copies[areWhole.indexOf(true)]!.node)
     }
     for (let waited = 0; consensus.leader === null && waited < ELECTION_MS; waited += PAUSE_MS)
       await this.#pause()
     const [leaderCopy] = this.#copies.of(partition)
     if (consensus.isLeading || consensus.leader === null || leaderCopy === undefined) return false
-    if (!(await this.#isWhole(leaderCopy, log))) return false
+    if (!(await this.#isWhole(leaderCopy.read, log))) return false
     const { endOffset } = log
     if (!(await this.#registry.renew(partition))) return false
     this.healedCount++
@@ -183,4 +244,19 @@ export class Healer {
   #pause(): Promise<void> {
     return new Promise((resolve) => void this.#environment.setTimer(PAUSE_MS, resolve))
   }
+}
+
+/** Whether another replica returns valid batches at the start of each of the ranges. */
+async function canServe(read: BatchSource, ranges: readonly LostOffsets[], log: Log): Promise<boolean> {
+  for (const { baseOffset } of ranges) {
+    const from = Math.max(baseOffset, log.startOffset)
+    const to = log.highWatermark
+    const bytes = await read(from, to)
+    if (
+      bytes === null ||
+      wholeBatchesIn(bytes, 0, bytes.length, { from, to, epoch: null }).position < bytes.length
+    )
+      return false
+  }
+  return true
 }

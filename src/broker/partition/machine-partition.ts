@@ -3,7 +3,7 @@ import type { Refusal } from '../../machine/machine.ts'
 import { LogLackError, LogLeftError, type MachineLog } from '../../machine/machine-log.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
-import { isLack } from '../../storage/files/storage-error.ts'
+import { isLack, isUnreadable } from '../../storage/files/storage-error.ts'
 import type { Partition } from './partition.ts'
 import { NO_EPOCH } from './replica.ts'
 
@@ -77,6 +77,7 @@ export class MachinePartition implements MachineLog {
     try {
       await this.#replay(each)
     } catch (error) {
+      if (isUnreadable(error)) this.#partition.readFailed(error)
       throw isLack(error) ? new LogLackError(error.message, { cause: error }) : error
     }
   }

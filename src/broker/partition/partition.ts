@@ -227,13 +227,15 @@ export class Partition {
     // A new leader serves no records until it has learned the log start offset from a majority.
     const end = this.replica.consensus.role === 'elected' ? offset : this.replica.readEnd(isolation)
     if (offset < this.log.startOffset) return failedRead()
+    // Before the range check: OFFSET_OUT_OF_RANGE would make a consumer reset its position.
+    if (offset >= this.replica.highWatermark && this.replica.isRemnant)
+      return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
     if (offset > this.log.endOffset)
       return failedRead(this.replica.answersAsLeader ? undefined : ERROR_CODES.OFFSET_NOT_AVAILABLE)
     const isCommitted = isolation === 'committed'
     // Until the cut is done it is not known where open transactions begin, and which were aborted.
     if (isCommitted && this.log.replica.isCutting) return failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE)
-    if (offset >= this.replica.highWatermark && this.replica.isRemnant)
-      return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
+    if (isCommitted && this.log.replica.isStateLost) return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
     if (offset >= end || (maxBytes <= 0 && !atLeastOne))
       return this.#readOf(EMPTY_SOURCE, offset, isCommitted ? NO_TRANSACTIONS : null)
     const limit = Math.min(end, this.log.corruptions.readEnd(offset))

@@ -201,6 +201,8 @@ export class Replica {
 
   #check(epoch: number, mayAnswer: boolean): number {
     if (this.#deleted) return ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
+    // A partition without its directory is offline. It must not look empty.
+    if (this.#log.damage?.fault === 'missing') return ERROR_CODES.KAFKA_STORAGE_ERROR
     if (epoch !== NO_EPOCH && epoch < this.leaderEpoch) return ERROR_CODES.FENCED_LEADER_EPOCH
     if (epoch > this.leaderEpoch) return ERROR_CODES.UNKNOWN_LEADER_EPOCH
     return mayAnswer ? 0 : ERROR_CODES.NOT_LEADER_OR_FOLLOWER
@@ -213,7 +215,7 @@ export class Replica {
 
   /** Resolves to whether this replica led when it was asked; null: it has no others, and does. */
   confirmLeadership(): Promise<boolean> | null {
-    return this.#network.confirmLeadership(this.consensus)
+    return this.isRemnant ? null : this.#network.confirmLeadership(this.consensus)
   }
 
   /** Adds a batch that has its offsets and its term. It is kept until it is written, and never changed again. */

@@ -62,6 +62,7 @@ export class Scrubber {
   }
 
   start(): void {
+    for (const partition of this.#registry.partitions()) this.#healer.addCorrupt(partition)
     if (this.#intervalMs > 0) this.#work(this.#run())
   }
 
@@ -125,14 +126,15 @@ export class Scrubber {
           isBroken = true
           this.#found(log, corruption)
         })
-        if (count === 0) {
-          // Also what was known before: there may be other copies by now.
-          if (isBroken || log.corruptions.readEnd(segment.baseOffset) < segment.endOffset)
-            this.#healer.add(partition, segment)
-          return
-        }
+        // Damage that was known before is included, because the partition may have gained replicas.
+        if (isBroken || log.corruptions.readEnd(segment.baseOffset) < segment.endOffset)
+          this.#healer.add(partition, segment)
+        if (count === 0) return
         this.checkedBytes += count
-        await this.#pause(Math.max(PAUSE_MS_MIN, (count / roundBytes) * this.#intervalMs))
+        // After the first corrupt batch, the rest of the segment is checked without the weekly rate limit.
+        await this.#pause(
+          isBroken ? PAUSE_MS_MIN : Math.max(PAUSE_MS_MIN, (count / roundBytes) * this.#intervalMs),
+        )
       }
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error)

@@ -109,7 +109,10 @@ describe('a compaction that lacks', () => {
       isLacking()
       return 'no-space'
     }
-    const compaction = compact(log, producers, { isStopped: () => isStopped })
+    const compaction = compact(log, producers, {
+      isStopped: () => isStopped,
+      cleanedEndMoved: () => directory.keepCleanedEnds(),
+    })
     const ended = expect(compaction).rejects.toMatchObject({ fault: 'no-space' })
     await lacking
     await settled()

@@ -30,12 +30,13 @@ import {
   batchRecordCount,
 } from '../../protocol/record-batch.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
+import { walkBatches } from '../log/batch-walk.ts'
 import type { Log } from '../log/log.ts'
 import { LogCompaction } from './log-compaction.ts'
 
 async function batchesOf(log: Log): Promise<{ base: number; last: number; count: number; bytes: Buffer }[]> {
   const batches: { base: number; last: number; count: number; bytes: Buffer }[] = []
-  await log.forEachBatchFrom(log.startOffset, (buffer, at) => {
+  const visit = (buffer: Buffer, at: number): void => {
     const bytes = Buffer.from(buffer.subarray(at, at + batchBytes(buffer, at)))
     batches.push({
       base: batchBaseOffset(bytes, 0),
@@ -43,7 +44,8 @@ async function batchesOf(log: Log): Promise<{ base: number; last: number; count:
       count: batchRecordCount(bytes, 0),
       bytes,
     })
-  })
+  }
+  await log.forEachBatchFrom(log.startOffset, visit, walkBatches)
   return batches
 }
 

@@ -14,6 +14,7 @@ import { walkBatches, walkHeaders } from '../log/batch-walk.ts'
 import type { Log } from '../log/log.ts'
 import type { LogContext } from '../log/log-context.ts'
 import type { LogSegments } from '../log/log-segments.ts'
+import { checkComplete } from '../log/missing-records.ts'
 import { Segment } from '../log/segment.ts'
 import type { CachedRun } from '../log/tail-cache.ts'
 import type { TransactionIndex } from '../log/transaction-index.ts'
@@ -318,6 +319,7 @@ export class LogCompaction {
       createdMs: group[group.length - 1]!.createdMs,
       jitterMs: 0,
       isOnDisk: false,
+      summaries: this.#log.batches.summaries,
     })
     const path = `${first.logPath}${CLEANED_SUFFIX}`
     this.#checkStopped(run)
@@ -422,8 +424,9 @@ export class LogCompaction {
     run: CompactionRun,
     segment: Segment,
     visit: Visit,
-    pause: () => Promise<void> = NOTHING,
+    pause: () => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
+    checkComplete(segment)
     const end = segment.byteLength
     const shared = await segment.file.hold()
     try {
@@ -494,5 +497,3 @@ export class LogCompaction {
     }
   }
 }
-
-const NOTHING = (): Promise<void> => Promise.resolve()

@@ -185,7 +185,12 @@ describe('partitions', () => {
     await directory.close()
     const next = fileSystem.kill()
     await next.removeDirectory('/data/t-0')
-    await expect(openDirectory(next)).rejects.toMatchObject({ fault: 'corrupt', path: '/data/t-0' })
+    const log = (await openDirectory(next)).get('t', 0)!
+    expect([log.refusal(), log.damage?.fault, await next.stat('/data/t-0')]).toEqual([
+      'damaged',
+      'missing',
+      null,
+    ])
   })
 
   it('that are being made or deleted when the directory closes are waited for, and no others are begun', async () => {

@@ -7,7 +7,7 @@ import { Turn } from '../../base/turn.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { boundedFileSystem } from '../files/bounded-file-system.ts'
 import { DirectoryHealth } from '../files/directory-health.ts'
-import { deletedPartitionName, parentOf, parsePartitionName, partitionName } from '../files/file-names.ts'
+import { deletedPartitionName, parentOf, partitionName } from '../files/file-names.ts'
 import type { FileLock, FileSystem } from '../files/file-system.ts'
 import { inParallel } from '../files/in-parallel.ts'
 import { type FileSlots, OpenFiles, UNLIMITED_SLOTS } from '../files/open-files.ts'
@@ -23,17 +23,17 @@ import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext, LogHooks } from '../log/log-context.ts'
 import { Segment } from '../log/segment.ts'
 import { SegmentCache } from '../log/segment-cache.ts'
+import { SegmentSummaries } from '../log/segment-summaries.ts'
 import type { TailCache } from '../log/tail-cache.ts'
-import { type FoundEpoch, openLog, type RecoveryReport } from '../recovery/log-opener.ts'
-import { Adoption } from './adoption.ts'
-import { DirectoryExports, loadCleaned } from './directory-exports.ts'
+import type { RecoveryReport } from '../recovery/log-opener.ts'
+import { DirectoryExports } from './directory-exports.ts'
 import { type DirectoryMeta, loadMeta } from './directory-meta.ts'
+import { openLogs } from './open-logs.ts'
 import { PartitionChanges } from './partition-changes.ts'
-import { makePartitionDirectory, settleMissing } from './partition-directories.ts'
+import { makePartitionDirectory } from './partition-directories.ts'
 import { refuseUnfinished } from './unfinished-restore.ts'
 
 const LOCK_NAME = '.lock'
-const DELETED_DIRECTORY = /-delete$/
 const CHECKPOINT_MS = 60000
 const INDEX_BYTES_MAX = 67108864
 /** Files that are open at once beside those of segments: of each log there are some now and then. */
@@ -100,6 +100,7 @@ export class DataDirectory {
   #checkpointing: Promise<void> | null = null
   readonly #making = new Set<string>()
   #isClosed = false
+  #cleanedLsn = 0
   /** The timers of the removal of deleted partitions' directories. */
   readonly #removals = new Set<Timer>()
 
@@ -247,7 +248,9 @@ export class DataDirectory {
     const { topic, topicId, partition } = wanted
     const createdMs = environment.wallMs()
     const config = wanted.config ?? this.#options.configOf(topic, partition)
+    const summaries = new SegmentSummaries(this.journal, group)
     const segment = new Segment({
+      summaries,
       fileSystem,
       openFiles,
       directory: path,
@@ -263,6 +266,7 @@ export class DataDirectory {
       path,
       group,
       segments: [segment],
+      summaries,
       config,
       hooks,
       damage: null,
@@ -286,6 +290,8 @@ export class DataDirectory {
     const lsn = await this.#changes.run(async () => {
       await log.discard()
       journal.forget(log.group.ref)
+      if (log.damage?.fault === 'missing')
+        await this.#changes.insist(() => fileSystem.makeDirectory(log.path), target)
       // The name first: a directory that the journal no longer knows would be taken for one that comes from elsewhere.
       await this.#changes.insist(() => fileSystem.rename(log.path, target), target)
       await this.#changes.insist(() => this.#names.sync(), target)
@@ -309,12 +315,23 @@ export class DataDirectory {
   /** Resolves when it is durable up to where each log has been compacted. What fails ends the directory. */
   async keepCleanedEnds(): Promise<void> {
     try {
-      await this.#exports.writeCleaned(this.#logs.values())
+      await this.#storeCleanedEnds()
     } catch (error) {
       const failure = asStorageError(error, this.path)
       if (!isLack(failure)) this.#context.health.fail(failure)
       throw failure
     }
+  }
+
+  /** Stores how far each log is compacted: in Kafka's checkpoint file, and in the journal, which startup relies on. */
+  async #storeCleanedEnds(): Promise<void> {
+    const { journal } = this
+    await this.#exports.writeCleaned(this.#logs.values())
+    if (journal.isClosing) return
+    for (const { group, cleanedEnd } of this.#logs.values())
+      if (cleanedEnd !== null && cleanedEnd !== group.cleanedEnd)
+        this.#cleanedLsn = journal.append({ type: 'cleaned', ref: group.ref, endOffset: cleanedEnd })
+    await journal.durableUnlessFull(this.#cleanedLsn)
   }
 
   #armTimer(): void {
@@ -341,7 +358,8 @@ export class DataDirectory {
         log.isOpen ? this.#lookAfter(log) : log.checkpoint(),
       )
       await this.#exports.write(this.#logs.values())
-      await this.#exports.writeCleaned(this.#logs.values())
+      await this.#storeCleanedEnds()
+      await this.journal.checkpoint()
     } catch (error) {
       const failure = asStorageError(error, this.path)
       // A log that was deleted meanwhile is nothing to worry about.
@@ -397,102 +415,4 @@ export class DataDirectory {
       this.#lock.release()
     }
   }
-}
-
-async function openLogs(
-  options: DataDirectoryOptions,
-  context: LogContext,
-): Promise<{ logs: Map<string, Log>; reports: RecoveryReport[] }> {
-  const { fileSystem, journal } = context
-  const adoption = new Adoption(fileSystem, options.path)
-  const logs = new Map<string, Log>()
-  const reports: RecoveryReport[] = []
-  const groups = new Map([...journal.groups.values()].map((group) => [nameOf(group), group]))
-  const all = await fileSystem.list(options.path)
-  const names = all.filter((name) => parsePartitionName(name) !== null)
-  const found = new Set(names)
-  const deleted = all.filter((name) => DELETED_DIRECTORY.test(name))
-  const missing = new Map([...groups].filter(([name]) => !found.has(name)))
-  names.push(...(await settleMissing(missing, deleted, { ...context, path: options.path })))
-  await journal.durable(journal.lastLsn)
-  for (const name of deleted) await fileSystem.removeDirectory(`${options.path}/${name}`)
-  const cleanedEndOf = await loadCleaned(fileSystem, options.path)
-  await inParallel(names, new Turn(context.environment), async (name) => {
-    const known = groups.get(name) ?? null
-    const opened = await openPartition(options, context, adoption, name, known, cleanedEndOf(name))
-    if (opened === null) return
-    logs.set(name, opened.log)
-    reports.push(opened.report)
-  })
-  // Who adopts or repairs writes to the journal; nothing is served before that is durable.
-  await journal.durable(journal.lastLsn)
-  return { logs, reports }
-}
-
-function nameOf(group: JournalGroup): string {
-  return partitionName(group.topic, group.partition)
-}
-
-async function openPartition(
-  options: DataDirectoryOptions,
-  context: LogContext,
-  adoption: Adoption,
-  name: string,
-  known: JournalGroup | null,
-  cleanedEnd: number | null,
-): Promise<{ log: Log; report: RecoveryReport } | null> {
-  const { journal, logger } = context
-  const path = `${options.path}/${name}`
-  const { topic, partition } = parsePartitionName(name)!
-  const topicId = known?.topicId ?? (await adoption.topicIdOf(name))
-  if (topicId === null) return null
-  const isForeign = known === null
-  if (isForeign && !(await hasSegment(context, path))) {
-    // What a crash left of a creation that was never answered.
-    await context.fileSystem.removeDirectory(path)
-    return null
-  }
-  const epochs = isForeign ? await adoption.epochsOf(name) : []
-  const opened = await openLog(context, {
-    path,
-    topic,
-    partition,
-    config: options.configOf(topic, partition),
-    hooks: options.hooksOf(topic, partition, topicId),
-    group: known,
-    startOffset: isForeign ? await adoption.startOffsetOf(topic, partition) : null,
-    wasClosed: journal.wasClosed,
-    cleanedEnd,
-    adopt: (found, startOffset, endOffset) => {
-      const ref = journal.nextRef()
-      const later = epochs.filter((epoch) => epoch.epoch > (found.at(-1)?.epoch ?? -1))
-      const marks = marksOf([...found, ...later], startOffset, endOffset)
-      const identity = { ref, topicId, topic, partition, replicaId: '' }
-      journal.append({ type: 'create', ...identity, term: marks.at(-1)!.term, startOffset, marks })
-      return journal.groups.get(ref)!
-    },
-  })
-  const { report } = opened
-  const { fault, outcome, cutBytes: truncatedBytes } = report
-  const fields = { topic, partition, endOffset: report.endOffset, scannedBytes: report.scannedBytes }
-  if (fault !== null) logger.error('partition log is corrupt', { ...fields, error: fault.message })
-  else if (outcome === 'cut') logger.warn('truncated an incomplete log write', { ...fields, truncatedBytes })
-  else logger.debug('log opened', { ...fields, outcome: outcome === 'whole' ? 'intact' : outcome })
-  return opened
-}
-
-async function hasSegment(context: LogContext, path: string): Promise<boolean> {
-  return (await context.fileSystem.list(path)).some((name) => name.endsWith('.log'))
-}
-
-/** The epochs of a log that comes from Kafka, as marks that name nobody: a new term must say who decides. */
-function marksOf(epochs: readonly FoundEpoch[], startOffset: number, endOffset: number): Mark[] {
-  const marks = epochs.map(({ epoch, startOffset: start }) => ({
-    term: epoch,
-    minor: 0,
-    startOffset: Math.min(start, endOffset),
-    voters: [],
-    oldVoters: null,
-  }))
-  return marks.length > 0 ? marks : [{ term: 0, minor: 0, startOffset, voters: [], oldVoters: null }]
 }

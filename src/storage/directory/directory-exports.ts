@@ -34,8 +34,8 @@ const TABLES: readonly (readonly [name: string, offsetOf: (log: Log) => number])
 ]
 
 /**
- * Writes Kafka's checkpoint files, for its tools and for a way back: now and then, whole or not at all. This broker reads
- * none of its own logs but the cleaner's: it says which have been compacted, and up to where. Of what has not changed
+ * Writes Kafka's checkpoint files, for its tools and for a way back: now and then, whole or not at all. The journal is
+ * authoritative, so losing one of these files is harmless. Of what has not changed
  * nothing is written, and of a log without records there are no epochs: what a log costs that nobody uses is a line in
  * each of the tables.
  */
@@ -210,14 +210,14 @@ export async function loadCleaned(
   fileSystem: FileSystem,
   path: string,
 ): Promise<(name: string) => number | null> {
-  const bytes = await readWhole(fileSystem, `${path}/${CLEANER_NAME}`)
-  if (bytes === null) return () => null
   try {
+    const bytes = await readWhole(fileSystem, `${path}/${CLEANER_NAME}`)
+    if (bytes === null) return () => null
     const entries = parseOffsetCheckpoint(bytes.toString('utf8'))
     const ends = new Map(entries.map((entry) => [partitionName(entry.topic, entry.partition), entry.offset]))
     return (name) => ends.get(name) ?? null
   } catch (error) {
-    if (!(error instanceof FormatError)) throw error
+    if (!(error instanceof FormatError || isUnreadable(error))) throw error
     return () => 0
   }
 }

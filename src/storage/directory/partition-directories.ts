@@ -3,7 +3,6 @@ import { hasOtherVoters } from '../../base/marks.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { isDeletedName } from '../files/file-names.ts'
 import { type FileSystem, replaceFile } from '../files/file-system.ts'
-import { StorageError } from '../files/storage-error.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { formatPartitionMetadata } from './checkpoint-files.ts'
@@ -21,16 +20,17 @@ export async function makePartitionDirectory(
 }
 
 /**
- * Settles what became of logs that the journal knows and whose directories are not there. A deletion that a crash has ended is noted. One
- * that other replicas have too is made again, empty: it is opened as damaged, and filled by its leader. Returns the names of those.
- * @throws StorageError `corrupt` for one that was the only copy
+ * Handles the logs that the journal lists but whose directories are missing. An interrupted deletion is completed. A log
+ * with other replicas is `recreated` empty, to be filled by its leader. The only copy of a log is `offline`: its directory
+ * is not created, so that the operator can move the original back.
  */
 export async function settleMissing(
   missing: ReadonlyMap<string, JournalGroup>,
   deleted: readonly string[],
   { path, fileSystem, journal, logger }: MissingFrom,
-): Promise<string[]> {
-  const remade: string[] = []
+): Promise<{ recreated: string[]; offline: Set<string> }> {
+  const recreated: string[] = []
+  const offline = new Set<string>()
   for (const [name, group] of missing) {
     const { ref, topic, partition, topicId } = group
     const directory = `${path}/${name}`
@@ -38,20 +38,18 @@ export async function settleMissing(
       journal.append({ type: 'delete', ref })
       continue
     }
-    if (!hasOtherVoters(group.marks.last(), group.replicaId))
-      throw new StorageError(
-        'corrupt',
-        directory,
-        'the partition is listed in the journal (Raft state file), but its directory is missing',
-      )
+    if (!hasOtherVoters(group.marks.last(), group.replicaId)) {
+      offline.add(name)
+      continue
+    }
     logger.error('partition directory is missing; its records will be fetched from other replicas', {
       path: directory,
     })
     await makePartitionDirectory(fileSystem, directory, topicId)
-    remade.push(name)
+    recreated.push(name)
   }
-  if (remade.length > 0) await fileSystem.syncDirectory(path)
-  return remade
+  if (recreated.length > 0) await fileSystem.syncDirectory(path)
+  return { recreated, offline }
 }
 
 interface MissingFrom {

@@ -1,7 +1,8 @@
 import { systemEnvironment } from '../../base/environment.ts'
 import { batchNextOffset } from '../../protocol/record-batch.ts'
+import { makePartitionDirectory } from '../directory/partition-directories.ts'
 import { DirectoryHealth } from '../files/directory-health.ts'
-import { offsetName, offsetOfName } from '../files/file-names.ts'
+import { isDeletedName, offsetName, offsetOfName, partitionName } from '../files/file-names.ts'
 import { type FileSystem, type OpenFile, writeFully } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { Journal } from '../journal/journal.ts'
@@ -11,6 +12,7 @@ import { emptyBatches } from '../log/empty-batches.ts'
 import { isRoomFrom, scanSegment, searchBeyond } from '../recovery/log-scan.ts'
 import { inspectionTarget, type PartitionTarget } from './inspection-target.ts'
 import { applyRemedy } from './log-repair.ts'
+import { othersOf } from './only-copy.ts'
 
 const COPY_BYTES = 1048576
 const MENDED_SUFFIX = '.mended.tmp'
@@ -41,6 +43,7 @@ interface SegmentPlan {
 interface Found {
   readonly plans: readonly SegmentPlan[]
   readonly endOffset: number
+  readonly isMissing: boolean
 }
 
 const isLost = (part: Stretch | LostOffsets): part is LostOffsets => 'from' in part
@@ -53,6 +56,8 @@ class AcceptedLoss {
   readonly lost: readonly LostOffsets[]
   /** Where the log ends, with what is lost. */
   readonly endOffset: number
+  /** Whether the partition's directory does not exist. `accept` creates it. */
+  readonly isMissing: boolean
   readonly group: JournalGroup
   readonly #fileSystem: FileSystem
   /** The data directory around it. */
@@ -65,8 +70,9 @@ class AcceptedLoss {
     directory: string,
     target: PartitionTarget,
     group: JournalGroup,
-    { plans, endOffset }: Found,
+    { plans, endOffset, isMissing }: Found,
   ) {
+    this.isMissing = isMissing
     this.#fileSystem = fileSystem
     this.directory = directory
     this.#target = target
@@ -102,6 +108,10 @@ class AcceptedLoss {
 
   /** Writes the damaged files anew, durably. A crash on the way leaves a log of which the same is missing. @throws StorageError */
   async accept(): Promise<void> {
+    if (this.isMissing) {
+      await makePartitionDirectory(this.#fileSystem, this.#target.path, this.group.topicId)
+      await this.#fileSystem.syncDirectory(this.directory)
+    }
     const changed = this.#plans.filter(({ parts }) => parts.some(isLost))
     if (changed.length === 0) return
     await this.#allowGaps()
@@ -169,12 +179,13 @@ class AcceptedLoss {
 
 /** Finds what is missing of each partition under a path. @throws StorageError `mismatch`: nothing says how far the logs went */
 export async function lossesOf(fileSystem: FileSystem, path: string): Promise<AcceptedLoss[]> {
-  const { directory, partitions } = await inspectionTarget(fileSystem, path)
+  const { directory, partitions, isWholeDirectory } = await inspectionTarget(fileSystem, path)
   if (directory === null || partitions.some(({ onlySegment }) => onlySegment !== null))
     throw new StorageError('mismatch', path, 'not a data directory or a partition directory')
   const { groups } = await loadJournal(fileSystem, directory)
   const losses: AcceptedLoss[] = []
-  for (const target of partitions) {
+  const missing = isWholeDirectory ? await missingPartitions(fileSystem, directory, groups.values()) : []
+  for (const target of [...partitions, ...missing]) {
     const { topic, partition } = target
     const group = [...groups.values()].find((one) => one.topic === topic && one.partition === partition)
     if (group === undefined) continue
@@ -187,6 +198,27 @@ export async function lossesOf(fileSystem: FileSystem, path: string): Promise<Ac
     losses.push(await AcceptedLoss.of(fileSystem, directory, target, group))
   }
   return losses
+}
+
+/** The partitions whose only replica is in `directory`, but whose directory is missing and was not being deleted. */
+async function missingPartitions(
+  fileSystem: FileSystem,
+  directory: string,
+  groups: Iterable<JournalGroup>,
+): Promise<PartitionTarget[]> {
+  const names = await fileSystem.list(directory)
+  const present = new Set(names)
+  return [...groups]
+    .filter(
+      (group) => !present.has(partitionName(group.topic, group.partition)) && othersOf(group).length === 0,
+    )
+    .filter(({ topic, partition }) => !names.some((name) => isDeletedName(name, topic, partition)))
+    .map(({ topic, partition }) => ({
+      path: `${directory}/${partitionName(topic, partition)}`,
+      topic,
+      partition,
+      onlySegment: null,
+    }))
 }
 
 /** Copies a stretch of a file. Resolves to its length. What the disk does not give is zeros, where that `isBroken` anyway. */
@@ -225,7 +257,9 @@ class Search {
 
   async run(): Promise<Found> {
     const { path } = this.#target
-    const names = (await this.#fileSystem.list(path)).filter((name) => offsetOfName(name, '.log') !== null)
+    const isMissing = (await this.#fileSystem.stat(path)) === null
+    const all = isMissing ? [] : await this.#fileSystem.list(path)
+    const names = all.filter((name) => offsetOfName(name, '.log') !== null)
     const plans: SegmentPlan[] = []
     for (const name of names.sort()) {
       const { byteLength } = (await this.#fileSystem.stat(`${path}/${name}`))!
@@ -250,11 +284,9 @@ class Search {
       const next = plans[index + 1]
       this.#nextOffset = plan.baseOffset
       await this.#search(plan, next?.baseOffset ?? null)
-      // Compaction leaves gaps before a file too.
-      const end = next === undefined ? claimedEnd : this.#group.hasGaps ? 0 : next.baseOffset
-      this.#lose(plan, end)
+      this.#lose(plan, next?.baseOffset ?? claimedEnd)
     }
-    return { plans, endOffset: this.#nextOffset }
+    return { plans, endOffset: this.#nextOffset, isMissing }
   }
 
   #lose({ parts }: SegmentPlan, to: number): void {
@@ -270,7 +302,7 @@ class Search {
       for (let at = 0; at < byteLength; ) {
         const { position, fault } = await scanSegment(file, at, byteLength, {
           expectedOffset: this.#nextOffset,
-          allowsGaps: this.#group.hasGaps,
+          allowsGaps: this.#group.hasGaps || this.#group.cleanedEnd !== null,
           epochFits: (baseOffset, epoch) =>
             (nextBase === null || baseOffset < nextBase) && this.#group.marks.allows(epoch, baseOffset),
           rewrites: false,

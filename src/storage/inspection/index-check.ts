@@ -1,4 +1,9 @@
-import { batchBaseOffset, batchLastOffset, batchMaxTimestamp } from '../../protocol/record-batch.ts'
+import {
+  batchBaseOffset,
+  batchLastOffset,
+  batchMaxTimestamp,
+  batchRecordCount,
+} from '../../protocol/record-batch.ts'
 import { type FileSystem, readWhole } from '../files/file-system.ts'
 import { OFFSET_ENTRY_BYTES, OffsetIndex, TIME_ENTRY_BYTES, TimeIndex } from '../log/sparse-index.ts'
 
@@ -23,6 +28,9 @@ export class IndexCheck {
   #offsetEntry = 0
   #timeEntry = 0
   #maxTimestamp = -1
+  /** The largest timestamp of the batches that have records. A closed segment's time index ends with it. */
+  #maxRecordTimestamp = -1
+  #isActive = false
 
   private constructor(path: string, baseOffset: number) {
     this.#path = path
@@ -40,6 +48,7 @@ export class IndexCheck {
   ): Promise<IndexCheck> {
     const { baseOffset, byteLength, isActive } = segment
     const check = new IndexCheck(path, baseOffset)
+    check.#isActive = isActive
     const offsets = withoutRoom(await readWhole(fileSystem, `${path}.index`))
     const times = withoutRoom(await readWhole(fileSystem, `${path}.timeindex`))
     check.#offsets = offsets === null ? null : OffsetIndex.decode(offsets, byteLength)
@@ -59,6 +68,8 @@ export class IndexCheck {
     const last = batchLastOffset(buffer, position)
     const timestamp = batchMaxTimestamp(buffer, position)
     this.#maxTimestamp = Math.max(this.#maxTimestamp, timestamp)
+    if (batchRecordCount(buffer, position) > 0)
+      this.#maxRecordTimestamp = Math.max(this.#maxRecordTimestamp, timestamp)
     if (this.#offsets !== null) this.#visitOffsets(this.#offsets, last, filePosition)
     if (this.#times !== null) this.#visitTimes(this.#times, base, last, timestamp)
   }
@@ -69,6 +80,10 @@ export class IndexCheck {
       this.#failOffsets('an index entry points past the last batch')
     if (this.#times !== null && this.#timeEntry < this.#times.count)
       this.#failTimes('a time index entry has an offset past the last batch')
+    if (this.#times === null || this.#isActive) return
+    const { count } = this.#times
+    if (this.#maxRecordTimestamp > (count === 0 ? 0 : this.#times.timestampAt(count - 1)))
+      this.#failTimes("the time index is truncated: it lacks the segment's largest timestamp")
   }
 
   #visitOffsets(index: OffsetIndex, last: number, filePosition: number): void {
@@ -89,7 +104,7 @@ export class IndexCheck {
       if (offset > last) return
       const named = index.timestampAt(this.#timeEntry)
       if (offset < base) this.#failTimes(`a time index entry has offset ${offset}, which is not in any batch`)
-      else if (named !== timestamp || named !== this.#maxTimestamp)
+      else if (named !== timestamp || named < this.#maxRecordTimestamp)
         this.#failTimes(
           `a time index entry has timestamp ${named} at offset ${offset}, but the largest timestamp up to that offset is ${this.#maxTimestamp}`,
         )

@@ -7,6 +7,7 @@ import {
 } from '../files/file-names.ts'
 import type { FileSystem } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
+import { loadJournal } from '../journal/journal-loader.ts'
 
 /** A partition's directory. `onlySegment`: of this segment alone. */
 export interface PartitionTarget {
@@ -34,7 +35,7 @@ const DIRECTORY_MARKS = ['meta.properties', JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME,
 export async function inspectionTarget(fileSystem: FileSystem, path: string): Promise<InspectionTarget> {
   const clean = path.length > 1 ? path.replace(/\/+$/, '') : path
   const stat = await fileSystem.stat(clean)
-  if (stat === null) throw new StorageError('missing', clean, 'no such file or directory')
+  if (stat === null) return ofMissing(fileSystem, clean)
   if (!stat.isDirectory) return ofSegment(fileSystem, clean)
   const names = await fileSystem.list(clean)
   const asPartition = parsePartitionName(baseName(clean))
@@ -50,6 +51,22 @@ export async function inspectionTarget(fileSystem: FileSystem, path: string): Pr
   if (partitions.length === 0 && !names.some((name) => DIRECTORY_MARKS.includes(name)))
     throw new StorageError('mismatch', clean, 'not a data directory or a partition directory')
   return { directory: clean, isWholeDirectory: true, partitions }
+}
+
+/** A path that does not exist is still a target if the journal next to it lists a partition of that name. */
+async function ofMissing(fileSystem: FileSystem, path: string): Promise<InspectionTarget> {
+  const parsed = parsePartitionName(baseName(path))
+  const directory = parentOf(path)
+  if (parsed !== null && (await fileSystem.stat(`${directory}/${JOURNAL_NAME}`)) !== null) {
+    const { groups } = await loadJournal(fileSystem, directory)
+    if (
+      [...groups.values()].some(
+        ({ topic, partition }) => topic === parsed.topic && partition === parsed.partition,
+      )
+    )
+      return ofPartition(fileSystem, path, parsed, null)
+  }
+  throw new StorageError('missing', path, 'no such file or directory')
 }
 
 async function ofSegment(fileSystem: FileSystem, path: string): Promise<InspectionTarget> {

@@ -1,5 +1,5 @@
 import { parseMetaProperties, parseOffsetCheckpoint } from '../directory/checkpoint-files.ts'
-import { JOURNAL_NAME, partitionName } from '../files/file-names.ts'
+import { isDeletedName, JOURNAL_NAME, partitionName } from '../files/file-names.ts'
 import { type FileSystem, readWhole } from '../files/file-system.ts'
 import { FormatError } from '../files/format-error.ts'
 import { StorageError } from '../files/storage-error.ts'
@@ -7,6 +7,7 @@ import { type LoadedJournal, loadJournal } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { type Finding, Findings } from './finding.ts'
 import { type InspectionTarget, inspectionTarget } from './inspection-target.ts'
+import { othersOf } from './only-copy.ts'
 import { type CheckTally, checkPartition } from './partition-check.ts'
 
 /** The report of a check. */
@@ -23,6 +24,8 @@ interface CheckOptions {
   onProgress?(doneBytes: number, totalBytes: number): void
 }
 
+const MISSING_DIRECTORY =
+  'the partition is listed in the journal (Raft state file), but its directory is missing'
 const CHECKPOINTS = [
   'recovery-point-offset-checkpoint',
   'replication-offset-checkpoint',
@@ -40,8 +43,8 @@ export async function checkLog(
   path: string,
   options: CheckOptions,
 ): Promise<CheckReport> {
-  const target = await inspectionTarget(fileSystem, path)
   const findings = new Findings()
+  const target = await withoutMissing(fileSystem, await inspectionTarget(fileSystem, path), findings)
   const tally: CheckTally = { segments: 0, batches: 0, records: 0, bytes: 0 }
   const journal = await readJournal(fileSystem, target, findings)
   const groups = new Map<string, JournalGroup>()
@@ -71,6 +74,18 @@ export async function checkLog(
     ...tally,
     findings: findings.list,
   }
+}
+
+/** Reports a partition that was named explicitly but has no directory, and removes it from the target. */
+async function withoutMissing(
+  fileSystem: FileSystem,
+  target: InspectionTarget,
+  findings: Findings,
+): Promise<InspectionTarget> {
+  const [first] = target.partitions
+  if (first === undefined || (await fileSystem.stat(first.path)) !== null) return target
+  findings.add('damaged', first.path, MISSING_DIRECTORY)
+  return { ...target, partitions: [] }
 }
 
 /** null: there is none, or it can't be believed. */
@@ -128,12 +143,13 @@ async function checkDirectoryFiles(
   for (const name of CHECKPOINTS)
     await checkFormat(fileSystem, `${directory}/${name}`, 'stale', parseOffsetCheckpoint, findings)
   const present = new Set(target.partitions.map(({ topic, partition }) => partitionName(topic, partition)))
+  const deleted = (await fileSystem.list(directory)).filter((name) => name.endsWith('-delete'))
   for (const [name, group] of groups)
-    if (!present.has(name))
+    if (!present.has(name) && !deleted.some((other) => isDeletedName(other, group.topic, group.partition)))
       findings.add(
-        (group.claim?.offset ?? 0) > group.startOffset ? 'damaged' : 'note',
+        (group.claim?.offset ?? 0) > group.startOffset || othersOf(group).length === 0 ? 'damaged' : 'note',
         `${directory}/${name}`,
-        'the partition is listed in the journal (Raft state file), but its directory is missing',
+        MISSING_DIRECTORY,
       )
   if (journal === null) return
   for (const name of present)

@@ -97,6 +97,7 @@ async function rebuildIndexes(
     createdMs: 0,
     jitterMs: 0,
     isOnDisk: true,
+    summaries: null,
     hasIndexFiles: true,
   })
   try {

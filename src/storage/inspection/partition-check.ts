@@ -77,6 +77,8 @@ class PartitionCheck {
   #nextOffset = 0
   #lastEpoch = -1
   #hasFault = false
+  /** Whether the previous segment had a fault, which has been reported already. */
+  #wasSegmentBroken = false
   #saidEpoch = false
 
   constructor(target: PartitionTarget, options: PartitionCheckOptions) {
@@ -139,11 +141,7 @@ class PartitionCheck {
         `segments overlap: this segment starts at offset ${segment.baseOffset}, but the previous one ends at ${this.#nextOffset}`,
       )
     } else if (segment.baseOffset > this.#nextOffset) {
-      findings.add(
-        'note',
-        logPath,
-        `no records from offset ${this.#nextOffset} to ${segment.baseOffset - 1} (caused by compaction or by a lost segment file)`,
-      )
+      this.#reportGap(logPath, segment.baseOffset)
     }
     this.#nextOffset = segment.baseOffset
     const file = await fileSystem.open(logPath, 'read')
@@ -153,12 +151,27 @@ class PartitionCheck {
         isActive: index === this.#segments.length - 1,
       })
       const isWhole = await this.#readSegment(index, file, indexes)
+      this.#wasSegmentBroken = !isWhole
       if (!isWhole) return
       indexes.finish()
       this.#reportIndexes(segment, indexes)
     } finally {
       await file.close()
     }
+  }
+
+  /** Only a log from Kafka can have a legitimate gap between segments. */
+  #reportGap(logPath: string, baseOffset: number): void {
+    const { findings, group } = this.#options
+    const range = `from offset ${this.#nextOffset} to ${baseOffset - 1}`
+    if (group === null)
+      findings.add('note', logPath, `no records ${range} (caused by compaction or by a lost segment file)`)
+    else if (baseOffset > group.startOffset && !this.#wasSegmentBroken)
+      findings.add(
+        'damaged',
+        logPath,
+        `records ${range} are missing before this segment: a segment file was lost or truncated`,
+      )
   }
 
   #reportIndexes(segment: SegmentFile, indexes: IndexCheck): void {

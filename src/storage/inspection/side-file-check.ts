@@ -1,6 +1,7 @@
 import { uuidToString } from '../../base/uuid.ts'
+import { crc32c } from '../../protocol/crc32c.ts'
 import { parseLeaderEpochCheckpoint, parsePartitionMetadata } from '../directory/checkpoint-files.ts'
-import { offsetOfName, SNAPSHOT_SUFFIX } from '../files/file-names.ts'
+import { offsetName, offsetOfName, SNAPSHOT_SUFFIX } from '../files/file-names.ts'
 import { type FileSystem, readWhole } from '../files/file-system.ts'
 import { FormatError } from '../files/format-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
@@ -25,8 +26,6 @@ interface SideFiles {
 export async function checkSideFiles(side: SideFiles): Promise<void> {
   const names = await side.fileSystem.list(side.path)
   const logs = new Set(names.filter((name) => name.endsWith('.log')))
-  const isLast = (offset: number): boolean =>
-    [...logs].every((name) => (offsetOfName(name, '.log') ?? -1) <= offset)
   for (const name of names) {
     const path = `${side.path}/${name}`
     if (INDEX_NAME.test(name) && !logs.has(name.replace(INDEX_NAME, '.log')))
@@ -35,9 +34,8 @@ export async function checkSideFiles(side: SideFiles): Promise<void> {
       })
     const snapshotOffset = offsetOfName(name, SNAPSHOT_SUFFIX)
     if (snapshotOffset !== null) await checkSnapshot(side, path, snapshotOffset)
-    const indexOffset = offsetOfName(name, TRANSACTION_INDEX_SUFFIX)
-    if (indexOffset !== null) await checkTransactionIndex(side, path, indexOffset, isLast(indexOffset))
   }
+  await checkTransactionIndexes(side, names)
   if (names.includes('leader-epoch-checkpoint'))
     await checkText(side, 'leader-epoch-checkpoint', 'stale', (text) => checkEpochs(side, text))
   if (names.includes('partition.metadata'))
@@ -56,24 +54,41 @@ async function checkSnapshot(side: SideFiles, path: string, offset: number): Pro
     side.findings.add('stale', path, `invalid producer snapshot: ${snapshot.fault}`, { remedies })
 }
 
-/** Only the index of the last segment is written to behind what it has: where that was not finished, the log tells the rest. */
-async function checkTransactionIndex(
-  side: SideFiles,
-  path: string,
+/**
+ * Checks the `.txnindex` file of each segment against its checksum in the journal, or only its format if there is no
+ * journal. The file is rebuilt by removing it and all later producer snapshots, which makes startup replay the segment.
+ */
+async function checkTransactionIndexes(side: SideFiles, names: readonly string[]): Promise<void> {
+  const { fileSystem, findings, group } = side
+  const snapshots = names.flatMap((name) => offsetOfName(name, SNAPSHOT_SUFFIX) ?? [])
+  const present = new Set(names)
+  const baseOffsets = names.flatMap((name) => offsetOfName(name, '.log') ?? [])
+  for (const baseOffset of baseOffsets) {
+    const name = `${offsetName(baseOffset)}${TRANSACTION_INDEX_SUFFIX}`
+    const path = `${side.path}/${name}`
+    const bytes = present.has(name) ? await readWhole(fileSystem, path) : null
+    const later = snapshots.filter((offset) => offset > baseOffset)
+    const fault = transactionIndexFault(bytes, baseOffset, later.length > 0 ? group : null)
+    if (fault === null) continue
+    const snapshotPaths = later.map((offset) => `${side.path}/${offsetName(offset)}${SNAPSHOT_SUFFIX}`)
+    const removed = bytes === null ? snapshotPaths : [...snapshotPaths, path]
+    const remedies = removed.map((file) => ({ action: 'remove' as const, path: file }))
+    const isIncompleteWrite = later.length === 0 && baseOffset === baseOffsets.at(-1)
+    findings.add(isIncompleteWrite ? 'torn' : 'stale', path, fault.what, { ...fault, remedies })
+  }
+}
+
+function transactionIndexFault(
+  bytes: Buffer | null,
   baseOffset: number,
-  isLast: boolean,
-): Promise<void> {
-  const bytes = (await readWhole(side.fileSystem, path)) ?? Buffer.alloc(0)
+  group: JournalGroup | null,
+): { what: string; position?: number } | null {
+  const expected = group?.txnIndexCrcs.get(baseOffset) ?? 0
+  if (bytes === null) return expected === 0 ? null : { what: 'the index of aborted transactions is missing' }
   const position = encodeAborted(decodeAborted(bytes, baseOffset)).length
-  if (position < bytes.length)
-    side.findings.add(
-      isLast ? 'torn' : 'damaged',
-      path,
-      'invalid entry in the index of aborted transactions',
-      {
-        position,
-      },
-    )
+  if (position < bytes.length) return { what: 'invalid entry in the index of aborted transactions', position }
+  if (group === null || crc32c(bytes, 0, bytes.length) === expected) return null
+  return { what: 'the index of aborted transactions does not match its checksum in the journal' }
 }
 
 async function checkText(

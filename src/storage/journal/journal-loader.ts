@@ -3,6 +3,7 @@ import { type FileSystem, readWhole } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { applyRecord, decodeFrame, type JournalGroup } from './journal-record.ts'
 import { decodeSnapshot } from './journal-snapshot.ts'
+import { readLsnFile } from './lsn-file.ts'
 
 export interface LoadedJournal {
   readonly groups: Map<number, JournalGroup>
@@ -37,6 +38,8 @@ interface State {
  * was being replaced. Changes nothing on the disk.
  */
 export async function loadJournal(fileSystem: FileSystem, directory: string): Promise<LoadedJournal> {
+  // Read first, because a running broker advances both files.
+  const lsnMin = await readLsnFile(fileSystem, directory)
   const [snapshot, oldSnapshot, journal, oldJournal] = await Promise.all(
     [JOURNAL_SNAPSHOT_NAME, `${JOURNAL_SNAPSHOT_NAME}.old`, JOURNAL_NAME, `${JOURNAL_NAME}.old`].map((name) =>
       readWhole(fileSystem, `${directory}/${name}`),
@@ -48,6 +51,13 @@ export async function loadJournal(fileSystem: FileSystem, directory: string): Pr
   const bytes = journal ?? Buffer.alloc(0)
   const read = readFrames(bytes, path, state)
   for (const { marks } of state.groups.values()) marks.dropEmptyTerms()
+  const exists = journal !== null || state.lsn > 0
+  if (exists && state.lsn < lsnMin)
+    throw new StorageError(
+      'corrupt',
+      path,
+      `the journal is truncated or outdated: it ends at record ${state.lsn}, but had reached record ${lsnMin}`,
+    )
   return {
     groups: state.groups,
     lastLsn: state.lsn,

@@ -5,6 +5,7 @@ import { type Mark, Marks } from '../../base/marks.ts'
 import type { ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
+import { type SegmentSummary, summaryFields, summaryOf } from './segment-summary.ts'
 
 /**
  * The state of one replicated log in the journal. Changed by records alone, the same way when they are made and when they
@@ -34,6 +35,12 @@ export interface JournalGroup {
   claim: LogPosition | null
   /** Offset from which on a start has found records broken or missing; null: of no damage is known. */
   damagedFrom: number | null
+  /** The summaries of the segments, by base offset. */
+  readonly segments: Map<number, SegmentSummary>
+  /** The CRC-32C of each `.txnindex` file that has entries, by base offset. */
+  readonly txnIndexCrcs: Map<number, number>
+  /** The offset up to which the log has been compacted; null if no compaction is recorded. */
+  cleanedEnd: number | null
 }
 
 /** One record of the journal, about the group `ref`. */
@@ -95,6 +102,16 @@ export type JournalRecord =
       readonly from: number | null
       readonly claim: LogPosition
     }
+  /** The index files of a segment were written. A null summary means that the segment was deleted. */
+  | {
+      readonly type: 'segment'
+      readonly ref: number
+      readonly baseOffset: number
+      readonly summary: SegmentSummary | null
+    }
+  /** The `.txnindex` file of a segment was written. A missing or empty file has the CRC 0. */
+  | { readonly type: 'txn-index'; readonly ref: number; readonly baseOffset: number; readonly crc: number }
+  | { readonly type: 'cleaned'; readonly ref: number; readonly endOffset: number }
   | { readonly type: 'delete'; readonly ref: number }
   /** The process ended in order: nothing was written after this. */
   | { readonly type: 'clean'; readonly ref: 0 }
@@ -120,6 +137,9 @@ const TYPES = [
   'damage',
   'gaps',
   'purged',
+  'segment',
+  'txn-index',
+  'cleaned',
 ] as const
 
 /** The MessagePack encoder of all bodies, in the journal and in its snapshots. */
@@ -190,6 +210,12 @@ function bodyOf(record: JournalRecord): unknown[] {
       return [record.endOffset]
     case 'claim':
       return [record.position.term, record.position.minor, record.position.offset]
+    case 'segment':
+      return [record.baseOffset, ...(record.summary === null ? [] : summaryFields(record.summary))]
+    case 'txn-index':
+      return [record.baseOffset, record.crc]
+    case 'cleaned':
+      return [record.endOffset]
     case 'gaps':
     case 'delete':
     case 'clean':
@@ -273,6 +299,17 @@ function recordOf(type: JournalRecord['type'], ref: number, body: unknown[]): Jo
       return { type, ref, endOffset: numbers[0]! }
     case 'claim':
       return { type, ref, position: positionOf([numbers[0]!, numbers[1]!, numbers[2]!]) }
+    case 'segment':
+      return {
+        type,
+        ref,
+        baseOffset: numbers[0]!,
+        summary: body.length > 1 ? summaryOf(numbers.slice(1)) : null,
+      }
+    case 'txn-index':
+      return { type, ref, baseOffset: numbers[0]!, crc: numbers[1]! }
+    case 'cleaned':
+      return { type, ref, endOffset: numbers[0]! }
     case 'gaps':
     case 'delete':
       return { type, ref }
@@ -302,6 +339,9 @@ export function applyRecord(groups: Map<number, JournalGroup>, record: JournalRe
       purgedEnd: 0,
       claim: null,
       damagedFrom: null,
+      segments: new Map(),
+      txnIndexCrcs: new Map(),
+      cleanedEnd: null,
     }
     groups.set(ref, group)
     return
@@ -358,6 +398,17 @@ function applyToGroup(groups: Map<number, JournalGroup>, group: JournalGroup, re
     case 'damage':
       group.damagedFrom = record.from
       claim(group, record.claim)
+      return
+    case 'segment':
+      if (record.summary === null) group.segments.delete(record.baseOffset)
+      else group.segments.set(record.baseOffset, record.summary)
+      return
+    case 'txn-index':
+      if (record.crc === 0) group.txnIndexCrcs.delete(record.baseOffset)
+      else group.txnIndexCrcs.set(record.baseOffset, record.crc)
+      return
+    case 'cleaned':
+      group.cleanedEnd = record.endOffset
       return
     case 'delete':
       groups.delete(group.ref)

@@ -13,6 +13,7 @@ import {
   replicaIdOf,
   votedForOf,
 } from './journal-record.ts'
+import { summaryFields, summaryOf } from './segment-summary.ts'
 
 /**
  * The format of a snapshot, all groups as one file: `MRS1` · LSN int64 · length uint32 · CRC-32C uint32 (of LSN and body)
@@ -23,7 +24,7 @@ const SNAPSHOT_HEADER_BYTES = 24
 /** A msgpack array whose length follows as uint32. */
 const ARRAY_32 = 0xdd
 const ARRAY_32_BYTES = 5
-/** Groups that are encoded between two looks at the clock: a fraction of a millisecond. */
+/** The number of groups and segment summaries to encode between two clock checks: a fraction of a millisecond. */
 const SLICE_GROUPS = 128
 
 /**
@@ -58,11 +59,14 @@ export class GroupsSnapshot {
   /** Encodes what is left, in turns, and resolves to the whole file. Once. */
   async encode(turn: Turn): Promise<Buffer> {
     let slice: JournalGroup[] = []
+    let sliceRows = 0
     for (const group of this.#groups.values()) {
       if (group.ref >= this.#nextRef || this.#before.has(group.ref)) continue
       this.#before.add(group.ref)
       slice.push(group)
-      if (slice.length < SLICE_GROUPS) continue
+      sliceRows += 1 + group.segments.size
+      if (sliceRows < SLICE_GROUPS) continue
+      sliceRows = 0
       this.#add(slice)
       slice = []
       if (turn.isOver) await turn.next()
@@ -119,6 +123,9 @@ function rowOf(group: JournalGroup): unknown[] {
     group.cutOffset,
     group.hasGaps,
     group.purgedEnd,
+    Array.from(group.segments, ([baseOffset, summary]) => [baseOffset, ...summaryFields(summary)]),
+    [...group.txnIndexCrcs],
+    group.cleanedEnd,
   ]
 }
 
@@ -140,6 +147,7 @@ export function decodeSnapshot(bytes: Buffer): JournalSnapshot | null {
   const groups = new Map<number, JournalGroup>()
   for (const row of packr.unpack(bytes.subarray(SNAPSHOT_HEADER_BYTES)) as unknown[][]) {
     const claim = row[10] as [number, number, number] | null
+    const segments = (row[15] ?? []) as number[][]
     groups.set(row[0] as number, {
       ref: row[0] as number,
       topicId: (row[1] as Buffer).toString('latin1') as Uuid,
@@ -156,6 +164,9 @@ export function decodeSnapshot(bytes: Buffer): JournalSnapshot | null {
       cutOffset: (row[12] as number | null | undefined) ?? null,
       hasGaps: row[13] === true,
       purgedEnd: (row[14] as number | undefined) ?? 0,
+      segments: new Map(segments.map((fields) => [fields[0]!, summaryOf(fields.slice(1))])),
+      txnIndexCrcs: new Map((row[16] ?? []) as [number, number][]),
+      cleanedEnd: (row[17] ?? null) as number | null,
     })
   }
   return { lsn: readInt64(bytes, 4), nextRef: readInt32(bytes, 20) >>> 0, groups }

@@ -10,6 +10,7 @@ import { asStorageError, isLack, StorageError, unlessLack } from '../files/stora
 import { loadJournal } from './journal-loader.ts'
 import { applyRecord, encodeFrame, type JournalGroup, type JournalRecord } from './journal-record.ts'
 import { GroupsSnapshot } from './journal-snapshot.ts'
+import { removeLsnFile, writeLsnFile } from './lsn-file.ts'
 
 /** The file grows by zeros written ahead: syncing what lies inside a file is cheaper than syncing a longer one. */
 const ROOM_BYTES = 262144
@@ -51,7 +52,15 @@ export class Journal {
   #isBusy = false
   #isClosing = false
   #isClosed = false
-  #waiting: { lsn: number; resolve: () => void; reject: (error: StorageError) => void }[] = []
+  #waiting: {
+    lsn: number
+    resolve: () => void
+    reject: (error: StorageError) => void
+    rejectsIfFull?: boolean
+  }[] = []
+  /** The lack of disk space or file descriptors that blocks the current write, if any. */
+  #lack: StorageError | null = null
+  #checkpointLsn = -1
   readonly #idle: (() => void)[] = []
   readonly #claims = new Map<number, () => LogPosition>()
   readonly #claimable = new Set<number>()
@@ -84,6 +93,7 @@ export class Journal {
   static async open(options: JournalOptions): Promise<Journal> {
     const { fileSystem, directory } = options
     const loaded = await loadJournal(fileSystem, directory)
+    if (loaded.lastLsn === 0) await removeLsnFile(fileSystem, directory)
     const file = await fileSystem.open(`${directory}/${JOURNAL_NAME}`, 'append-or-create')
     const byteLength = await file.byteLength()
     // The remains of a torn write would be taken for damage behind the next one.
@@ -112,6 +122,11 @@ export class Journal {
 
   get path(): string {
     return `${this.#options.directory}/${JOURNAL_NAME}`
+  }
+
+  /** Whether the journal is closing or closed. Optional records must not be appended then. */
+  get isClosing(): boolean {
+    return this.#isClosing
   }
 
   get durableLsn(): number {
@@ -153,6 +168,14 @@ export class Journal {
     const failure = this.#options.health.failure
     if (failure !== null) return Promise.reject(failure)
     return new Promise((resolve, reject) => this.#waiting.push({ lsn, resolve, reject }))
+  }
+
+  /** Like `durable`, but rejects instead of waiting if the journal lacks disk space or a file descriptor. */
+  durableUnlessFull(lsn: number): Promise<void> {
+    if (lsn <= this.#durableLsn) return Promise.resolve()
+    const failure = this.#options.health.failure ?? this.#lack
+    if (failure !== null) return Promise.reject(failure)
+    return new Promise((resolve, reject) => this.#waiting.push({ lsn, resolve, reject, rejectsIfFull: true }))
   }
 
   /** Calls back, synchronously, when everything up to `lsn` is on stable storage; never when the directory fails. */
@@ -203,6 +226,14 @@ export class Journal {
     this.#claimable.clear()
   }
 
+  /** Stores the durable LSN in a separate file, so that startup detects a truncated or outdated journal. */
+  async checkpoint(): Promise<void> {
+    const lsn = this.#durableLsn
+    if (lsn === this.#checkpointLsn) return
+    await writeLsnFile(this.#options.fileSystem, this.#options.directory, lsn)
+    this.#checkpointLsn = lsn
+  }
+
   /** Closes the journal, so that the logs need no scan at the next start. Everything else has been closed before. */
   async close(): Promise<void> {
     this.#claimTimer?.cancel()
@@ -210,6 +241,7 @@ export class Journal {
     if (this.#options.health.failure === null) {
       this.#queueClaims()
       await this.durable(this.append({ type: 'clean', ref: 0 })).catch(unlessLack)
+      await this.checkpoint().catch(unlessLack)
     }
     await this.abandon()
   }
@@ -298,7 +330,25 @@ export class Journal {
 
   /** Repeats `write`, from the start, until there is room, or a descriptor, for it. */
   #withRoom(write: () => Promise<void>): Promise<void> {
-    return untilNothingLacks(this.#options.environment, write, () => this.#isClosing)
+    return untilNothingLacks(
+      this.#options.environment,
+      () => this.#attempt(write),
+      () => this.#isClosing,
+    )
+  }
+
+  async #attempt(write: () => Promise<void>): Promise<void> {
+    try {
+      await write()
+      this.#lack = null
+    } catch (error) {
+      if (isLack(error)) {
+        this.#lack = error
+        for (const waiter of this.#waiting) if (waiter.rejectsIfFull) waiter.reject(error)
+        this.#waiting = this.#waiting.filter((waiter) => !waiter.rejectsIfFull)
+      }
+      throw error
+    }
   }
 
   #settle(): void {

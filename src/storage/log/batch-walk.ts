@@ -7,6 +7,7 @@ import {
   batchIsControl,
   batchLastOffsetDelta,
   batchMagic,
+  checkBatchCrc,
 } from '../../protocol/record-batch.ts'
 import type { OpenFile } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
@@ -64,6 +65,29 @@ export async function walkBatches(
   visit: BatchVisitor,
 ): Promise<number> {
   return await walk(file, path, start, end, visit, true)
+}
+
+/** Like `walkBatches`, but throws StorageError `corrupt` at a batch that fails its CRC check. Use it to derive state. */
+export const walkVerifiedBatches: typeof walkBatches = (file, path, start, end, visit) =>
+  walk(
+    file,
+    path,
+    start,
+    end,
+    verified(path, visit, () => true),
+    true,
+  )
+
+/** Like `walkOutlines`, but throws StorageError `corrupt` at a control batch that fails its CRC check. */
+export const walkVerifiedOutlines: typeof walkBatches = (file, path, start, end, visit) =>
+  walk(file, path, start, end, verified(path, visit, batchIsControl), false)
+
+function verified(path: string, visit: BatchVisitor, isChecked: typeof batchIsControl): BatchVisitor {
+  return (buffer, at, position) => {
+    if (isChecked(buffer, at) && !checkBatchCrc(buffer, at))
+      throw new StorageError('corrupt', path, 'the batch fails its CRC check', { position })
+    return visit(buffer, at, position)
+  }
 }
 
 /**

@@ -19,6 +19,11 @@ export class Corruptions {
     return this.#list.length
   }
 
+  /** The corrupt ranges that overlap the offsets from `baseOffset` to before `endOffset`. */
+  within(baseOffset: number, endOffset: number): readonly LostOffsets[] {
+    return this.#list.filter((one) => one.endOffset > baseOffset && one.baseOffset < endOffset)
+  }
+
   /** Returns whether that is news. */
   add(lost: LostOffsets): boolean {
     if (this.#list.some(({ baseOffset }) => baseOffset === lost.baseOffset)) return false

@@ -10,6 +10,7 @@ import { LogReader } from './log-reader.ts'
 import { LogSegments } from './log-segments.ts'
 import { LogSnapshots } from './log-snapshots.ts'
 import type { Segment } from './segment.ts'
+import type { SegmentSummaries } from './segment-summaries.ts'
 import type { CachedRun } from './tail-cache.ts'
 import { TransactionIndex } from './transaction-index.ts'
 
@@ -22,6 +23,7 @@ export class LogBatches {
   readonly path: string
   readonly group: JournalGroup
   readonly segments: LogSegments
+  readonly summaries: SegmentSummaries
   readonly aborted: TransactionIndex
   readonly snapshots: LogSnapshots
   readonly run: CachedRun
@@ -61,8 +63,9 @@ export class LogBatches {
     this.highWatermark = group.startOffset
     this.cleanedEnd = opened.cleanedEnd ?? (group.hasGaps ? group.startOffset : null)
     this.#onProgress = onProgress
-    this.segments = new LogSegments(context, path, opened.segments)
-    this.aborted = new TransactionIndex(context.fileSystem, path)
+    this.summaries = opened.summaries
+    this.segments = new LogSegments(context, path, opened.segments, opened.summaries)
+    this.aborted = new TransactionIndex(context.fileSystem, path, opened.summaries)
     this.snapshots = new LogSnapshots(context, path, opened.hooks, (offset) =>
       this.aborted.persist(this.segments.baseOffsets(), offset),
     )

@@ -11,6 +11,7 @@ import type { JournalGroup } from '../journal/journal-record.ts'
 import type { LogConfig } from './log-config.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentCache } from './segment-cache.ts'
+import type { SegmentSummaries } from './segment-summaries.ts'
 import type { TailCache } from './tail-cache.ts'
 import type { AbortedTransaction } from './transaction-index.ts'
 
@@ -61,6 +62,7 @@ export interface OpenedLog {
   readonly group: JournalGroup
   /** The segments, at least one; the last takes appends. */
   readonly segments: Segment[]
+  readonly summaries: SegmentSummaries
   readonly config: LogConfig
   readonly hooks: LogHooks
   readonly damage: StorageError | null

@@ -16,6 +16,7 @@ import { isUnreadable, StorageError } from '../files/storage-error.ts'
 import { readExactly, walkHeaders } from './batch-walk.ts'
 import { BoundaryRing } from './boundary-ring.ts'
 import { bytesRead, emptyRead, type LogRead, OUT_OF_RANGE, regionRead } from './log-read.ts'
+import { checkComplete } from './missing-records.ts'
 import { OffsetOrder } from './offset-order.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentCache } from './segment-cache.ts'
@@ -196,6 +197,7 @@ export class LogReader {
       // Replaced meanwhile: what takes its place may go further.
       if (!this.#segments.includes(segment)) continue
       // Nothing of this segment is left from `offset` on: there is a gap before the next.
+      checkComplete(segment)
       this.#checkGap(segment, offset, segment.byteLength)
       const next = this.#segments[segmentIndexOf(this.#segments, offset) + 1]
       if (next === undefined || next.baseOffset >= limit) return emptyRead(fromOffset)
@@ -371,6 +373,7 @@ export class LogReader {
       const found = await this.#withSegment(segment, (shared) =>
         this.#findTimestamp(segment, shared, timestampMs),
       )
+      if (found === null) checkComplete(segment)
       if (found === 'gone' || found === null) continue
       return found.offset < limit ? found : null
     }

@@ -3,6 +3,7 @@ import { StorageError } from '../files/storage-error.ts'
 import type { walkBatches } from './batch-walk.ts'
 import type { LogBatches } from './log-batches.ts'
 import { segmentIndexOf } from './log-reader.ts'
+import { checkComplete } from './missing-records.ts'
 import type { Segment } from './segment.ts'
 
 /** A function that is called for each batch of a replay, whole, at `position`; the bytes are borrowed during the call. */
@@ -10,7 +11,7 @@ export type ReplayVisitor = (buffer: Buffer, position: number) => void
 
 /**
  * Replays the batches from the one that holds `offset` up to `limit`, in order, and as much of them as `walk` reads;
- * others run after every chunk read.
+ * others run after every chunk read. Throws StorageError `corrupt` if records are missing.
  */
 export async function replayBatches(
   batches: LogBatches,
@@ -50,6 +51,7 @@ async function replaySegment(
   visit: ReplayVisitor,
   walk: typeof walkBatches,
 ): Promise<void> {
+  checkComplete(segment)
   const shared = await segment.file.hold()
   try {
     const start = await batches.reader.batchPosition(segment, offset)

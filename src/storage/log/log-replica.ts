@@ -76,9 +76,14 @@ export class LogReplica {
 
   /** A start has found records that what it must know depends on broken: the log is read, and takes nothing. */
   foundDamaged(fault: StorageError): void {
-    this.#isStateLost = this.#damage === null
+    this.#isStateLost = true
     this.#damage ??= fault
     this.#journal.forget(this.#group.ref)
+  }
+
+  /** Whether damage prevented the producer state and the aborted transactions from being restored. */
+  get isStateLost(): boolean {
+    return this.#isStateLost
   }
 
   get hardState(): { readonly term: number; readonly votedFor: ReplicaId | null } {
@@ -273,6 +278,7 @@ export class LogReplica {
 
   /** The files are what the journal says. What is appended counts from when the journal has that: a start would drop it before. */
   async #filesFollowed(): Promise<void> {
+    if (this.#damage !== null) await this.#batches.segments.removeUnlisted()
     const { ref, startOffset } = this.#group
     if (this.#damage !== null) this.#claim.register()
     this.#damage = null

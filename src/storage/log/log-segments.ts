@@ -1,11 +1,15 @@
 import type { Timer } from '../../base/environment.ts'
+import { offsetOfName } from '../files/file-names.ts'
 import { syncNames } from '../files/file-system.ts'
 import { untilNothingLacks } from '../files/lack-retry.ts'
 import { asStorageError, isLack } from '../files/storage-error.ts'
+import { markSegmentDeleted, unlinkDeletedSegment } from './deleted-segment.ts'
 import type { LogConfig } from './log-config.ts'
 import type { LogContext } from './log-context.ts'
+import { checkComplete } from './missing-records.ts'
 import type { RetainedSegment } from './retention.ts'
 import { Segment } from './segment.ts'
+import type { SegmentSummaries } from './segment-summaries.ts'
 import { decideSwap, finishSwap } from './segment-swaps.ts'
 
 /** Segments that compaction has made one of. */
@@ -29,13 +33,15 @@ export class LogSegments {
   readonly list: Segment[]
   readonly #context: LogContext
   readonly #directory: string
+  readonly #summaries: SegmentSummaries
   /** The change of files that is under way. */
   #changing: Promise<unknown> = Promise.resolve()
   #isClosed = false
   /** The timers of the removal of deleted segments' files; what is cancelled is done at the next opening. */
   readonly #removals = new Set<Timer>()
 
-  constructor(context: LogContext, directory: string, segments: Segment[]) {
+  constructor(context: LogContext, directory: string, segments: Segment[], summaries: SegmentSummaries) {
+    this.#summaries = summaries
     this.#context = context
     this.#directory = directory
     this.list = segments
@@ -76,6 +82,7 @@ export class LogSegments {
       createdMs: environment.wallMs(),
       jitterMs: Math.floor(environment.random() * jitterMsMax),
       isOnDisk: false,
+      summaries: this.#summaries,
       preallocatedBytes: config.preallocates ? config.segmentBytesMax : 0,
     })
     this.list.push(segment)
@@ -100,6 +107,7 @@ export class LogSegments {
     const { active } = this
     // What was to be its first batch has been cut off before it was written.
     if (!active.isOnDisk) return active.beginAnew()
+    if (active.missingFrom !== null && offset > active.missingFrom) checkComplete(active)
     const end = offset >= active.endOffset ? active.byteLength : await positionOf(active)
     await active.truncateTo(end, config.indexIntervalBytes)
   }
@@ -108,6 +116,7 @@ export class LogSegments {
     const before = this.list.length
     while (this.list.length > 1 && this.active.baseOffset > offset) await this.#remove(this.list.pop()!)
     if (this.list.length < before) await this.#context.fileSystem.syncDirectory(this.#directory)
+    this.#summaries.retain(this.baseOffsets())
     const { active } = this
     this.#context.segmentCache.forget(active)
     if (!active.isOnDisk) return
@@ -119,7 +128,24 @@ export class LogSegments {
     return this.#exclusive(async () => {
       for (const segment of this.list.splice(0)) await this.#remove(segment)
       await this.#context.fileSystem.syncDirectory(this.#directory)
+      this.#summaries.retain([])
       this.add(startOffset, config)
+    })
+  }
+
+  /** Deletes the segment files that recovery left out of a corrupt log. They would overlap what is replicated next. */
+  removeUnlisted(): Promise<void> {
+    return this.#exclusive(async () => {
+      const { fileSystem } = this.#context
+      const listed = new Set(this.list.filter(({ isOnDisk }) => isOnDisk).map(({ baseOffset }) => baseOffset))
+      for (const name of await fileSystem.list(this.#directory)) {
+        const baseOffset = offsetOfName(name, '.log')
+        if (baseOffset === null || listed.has(baseOffset)) continue
+        const path = `${this.#directory}/${name.slice(0, -'.log'.length)}`
+        await markSegmentDeleted(fileSystem, path, false)
+        await unlinkDeletedSegment(fileSystem, path)
+      }
+      await fileSystem.syncDirectory(this.#directory)
     })
   }
 
@@ -148,6 +174,7 @@ export class LogSegments {
         fresh.file.isPinned = false
       }
       this.sealed(fresh)
+      this.#summaries.retain(this.baseOffsets())
       this.#unlinkLater(old, swap.deleteDelayMs)
       return true
     })
@@ -201,6 +228,7 @@ export class LogSegments {
       segment.file.closeFile()
       await this.#deleteLater(segment, config.fileDeleteDelayMs)
     }
+    if (count > 0) this.#summaries.retain(this.baseOffsets())
     return count
   }
 

@@ -4,7 +4,6 @@ import { isLack } from '../files/storage-error.ts'
 import type { LogContext, LogHooks, TakenSnapshot } from './log-context.ts'
 import type { Segment } from './segment.ts'
 import {
-  listSnapshots,
   pruneSnapshots,
   readSnapshot,
   removeSnapshotsBeyond,
@@ -121,16 +120,20 @@ export class LogSnapshots {
    * Restores the newest snapshot that can be used; resolves to the offset from which batches must be seen again. The
    * first segment begins at `firstOffset`, which may lie below the start of the log. One that others came before has
    * the snapshot that it began with: that is written before its file is made, and not pruned. `names` are those in the
-   * directory, null where they are to be asked for.
+   * directory, and snapshots after `offsetMax` are skipped.
    */
-  async restore(firstOffset: number, endOffset: number, names: readonly string[] | null): Promise<number> {
+  async restore(
+    firstOffset: number,
+    endOffset: number,
+    names: readonly string[],
+    offsetMax: number,
+  ): Promise<number> {
     this.forgetBeyond(endOffset)
-    const offsets =
-      names === null ? await listSnapshots(this.#fileSystem, this.#directory) : snapshotsAmong(names)
+    const offsets = snapshotsAmong(names)
     await removeSnapshotsBeyond(this.#fileSystem, this.#directory, endOffset, offsets)
     const turn = new Turn(this.#context.environment)
     for (const offset of offsets.reverse()) {
-      if (offset < firstOffset || offset > endOffset) continue
+      if (offset < firstOffset || offset > Math.min(endOffset, offsetMax)) continue
       const snapshot = await readSnapshot(this.#fileSystem, this.#directory, offset)
       if (snapshot !== null && (await this.hooks.restore(snapshot, offset, turn))) return offset
     }

@@ -2,10 +2,10 @@ import { assert } from '../../base/assert.ts'
 import { releaseSource } from '../../base/byte-source.ts'
 import type { Marks } from '../../base/marks.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import { batchBytes, batchLeaderEpoch } from '../../protocol/record-batch.ts'
+import { batchLeaderEpoch } from '../../protocol/record-batch.ts'
 import { StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { walkBatches, walkOutlines } from './batch-walk.ts'
+import { walkVerifiedBatches } from './batch-walk.ts'
 import { Corruptions } from './corruptions.ts'
 import { LogBatches } from './log-batches.ts'
 import type { LogConfig } from './log-config.ts'
@@ -20,7 +20,9 @@ import {
 } from './log-reader.ts'
 import { type ReplayVisitor, replayBatches } from './log-replay.ts'
 import { LogReplica } from './log-replica.ts'
+import { missingRanges } from './missing-records.ts'
 import { countExpiredSegments } from './retention.ts'
+import { restoreState } from './state-restore.ts'
 import type { AbortedTransaction } from './transaction-index.ts'
 
 export type { LogHooks, LogRefusal, TakenSnapshot } from './log-context.ts'
@@ -74,7 +76,11 @@ export class Log {
       this.batches.appender.failed(failure)
       this.onProgress?.()
     })
+    for (const range of missingRanges(opened.segments)) this.corruptions.add(range)
+    const firstBase = opened.segments[0]!.baseOffset
     if (opened.damage === null) this.batches.appender.start()
+    else if (firstBase > this.startOffset)
+      this.corruptions.add({ baseOffset: this.startOffset, endOffset: firstBase })
   }
 
   get topic(): string {
@@ -287,7 +293,7 @@ export class Log {
    * Shows every written batch from the one that holds `offset` on; below the start of the log, what is still there. Whole,
    * unless `walk` reads less. The bytes are borrowed during the call. Keeps no turn of the event loop for long.
    */
-  async forEachBatchFrom(offset: number, visit: ReplayVisitor, walk = walkBatches): Promise<void> {
+  async forEachBatchFrom(offset: number, visit: ReplayVisitor, walk = walkVerifiedBatches): Promise<void> {
     const from = Math.max(offset, this.batches.segments.list[0]!.baseOffset)
     await replayBatches(this.batches, from, this.writtenEndOffset, visit, walk)
   }
@@ -324,6 +330,7 @@ export class Log {
     if (this.batches.isCutting || this.#isClosed) return 0
     const count = await segments.deleteBelow(startOffset, appender.segment, this.config)
     aborted.forgetBelow(startOffset)
+    this.corruptions.forget(startOffset, this.endOffset)
     if (count > 0) await snapshots.prune(segments.list)
     return count
   }
@@ -414,21 +421,9 @@ export class Log {
     await snapshots.prune(segments.list)
   }
 
-  /**
-   * Brings the hooks to the end: newest usable snapshot, then what is behind it, also below the start (G5). `names` are
-   * those in its directory, if they are known.
-   */
+  /** Restores the producer state and the aborted transactions. `names` lists the log's directory, if that is known. */
   async restoreState(names: readonly string[] | null = null): Promise<void> {
-    const { segments, snapshots, aborted } = this.batches
-    const from = await snapshots.restore(segments.list[0]!.baseOffset, this.writtenEndOffset, names)
-    await aborted.load(this.startOffset, from, names)
-    if (from >= this.writtenEndOffset) return
-    const visit = (buffer: Buffer, position: number): void => {
-      snapshots.bytesSince += batchBytes(buffer, position)
-      const found = snapshots.hooks.visit(buffer, position)
-      if (found !== null && found.lastOffset >= this.startOffset) aborted.add(found)
-    }
-    await this.forEachBatchFrom(from, visit, walkOutlines)
+    await restoreState(this.batches, names ?? (await this.#context.fileSystem.list(this.path)))
   }
 
   /** Resolves when what is before `endOffset` is on stable storage. In the cached mode it may be committed before. */

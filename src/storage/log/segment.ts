@@ -1,5 +1,4 @@
 import { assert } from '../../base/assert.ts'
-import { readInt32, readInt64 } from '../../base/bytes.ts'
 import {
   BATCH_HEADER_BYTES,
   BATCH_MAGIC,
@@ -12,7 +11,7 @@ import {
   batchRecordCount,
 } from '../../protocol/record-batch.ts'
 import { offsetName } from '../files/file-names.ts'
-import { type FileSystem, type OpenFile, readWhole } from '../files/file-system.ts'
+import type { FileSystem, OpenFile } from '../files/file-system.ts'
 import type { OpenFiles } from '../files/open-files.ts'
 import { isUnreadable, StorageError, unlessLack } from '../files/storage-error.ts'
 import { walkHeaders } from './batch-walk.ts'
@@ -20,6 +19,7 @@ import { markSegmentDeleted, unlinkDeletedSegment } from './deleted-segment.ts'
 import { IndexFiles } from './index-files.ts'
 import type { LogConfig } from './log-config.ts'
 import { SegmentFile } from './segment-file.ts'
+import type { SegmentSummaries } from './segment-summaries.ts'
 import { OFFSET_ENTRY_BYTES, OffsetIndex, TIME_ENTRY_BYTES, TimeIndex } from './sparse-index.ts'
 
 const RELATIVE_OFFSET_MAX = 2 ** 31 - 1
@@ -27,7 +27,7 @@ const NO_TIMESTAMP = -1
 /**
  * A segment of a log: `<base offset>.log` with its `.index` and `.timeindex`, in Kafka's bytes. What is queued for the
  * file counts as part of the segment; whoever reads the file keeps to what was written. Indexes lag on the disk and are
- * rebuilt where they are missing or make no sense: the log file alone is the truth. As long as no other segment follows
+ * rebuilt if they are missing or fail their checksum: the log file alone is the truth. As long as no other segment follows
  * and they have no entries there are no files of them: what they would save is less than to open them.
  */
 export class Segment {
@@ -39,6 +39,9 @@ export class Segment {
   readonly #fileSystem: FileSystem
   readonly #openFiles: OpenFiles
   readonly #files: IndexFiles
+  readonly #summaries: SegmentSummaries | null
+  /** The first offset of the records that the file has lost, up to `endOffset`; null if it has lost none. */
+  missingFrom: number | null = null
   byteLength = 0
   /** The offset behind the last batch. */
   endOffset: number
@@ -65,6 +68,8 @@ export class Segment {
     createdMs: number
     jitterMs: number
     isOnDisk: boolean
+    /** null: index files are never trusted, and their checksums are not stored. */
+    summaries: SegmentSummaries | null
     /** Whether there is an index file, or may be; false if not said. */
     hasIndexFiles?: boolean
     /** Length that the file is made with: as in Kafka of zeros, which take no room on most file systems. 0 if not said. */
@@ -77,6 +82,7 @@ export class Segment {
     this.createdMs = options.createdMs
     this.jitterMs = options.jitterMs
     this.#openFiles = options.openFiles
+    this.#summaries = options.summaries
     this.file = new SegmentFile({
       openFiles: options.openFiles,
       path: `${this.path}.log`,
@@ -179,18 +185,19 @@ export class Segment {
   }
 
   async #load(indexIntervalBytes: number): Promise<void> {
-    const [offsetBytes, timeBytes] = await Promise.all([
-      readWhole(this.#fileSystem, `${this.path}.index`),
-      readWhole(this.#fileSystem, `${this.path}.timeindex`),
-    ])
-    const offsetIndex = offsetBytes === null ? null : OffsetIndex.decode(offsetBytes, this.byteLength)
-    const timeIndex = timeBytes === null ? null : TimeIndex.decode(timeBytes)
-    if (offsetIndex === null || timeIndex === null) {
-      await this.#rebuildIndexes(indexIntervalBytes)
-      return
-    }
-    this.#offsetIndex = offsetIndex
-    this.#timeIndex = timeIndex
+    if (!(await this.loadIndexFiles())) await this.#rebuildIndexes(indexIntervalBytes)
+  }
+
+  /** Loads both indexes from their files. Resolves to false if the files do not match the checksums in the journal. */
+  async loadIndexFiles(): Promise<boolean> {
+    const summary = this.#summaries?.get(this.baseOffset)
+    if (summary === undefined || (summary.closed?.byteLength ?? this.byteLength) !== this.byteLength)
+      return false
+    const loaded = await this.#files.load(summary, this.byteLength)
+    if (loaded === null) return false
+    this.#offsetIndex = loaded.offsetIndex
+    this.#timeIndex = loaded.timeIndex
+    return true
   }
 
   /** Adds a batch that a file holds, as `add` does: the file may be damaged. */
@@ -218,39 +225,56 @@ export class Segment {
     this.byteLength = found.byteLength
     this.endOffset = found.endOffset
     this.#takeIndexes(found)
-    if (this.hasUnwritten) await this.#replaceFiles()
+    if (this.hasUnwritten) await this.#replaceFiles(false)
   }
 
-  /** Both indexes anew, for a segment of which it is known what it holds. Where that fails, all is as it was. */
-  async #rebuildIndexes(indexIntervalBytes: number): Promise<void> {
-    const found = await this.#foundInFile(this.byteLength, indexIntervalBytes)
+  /**
+   * Rebuilds both indexes of a segment whose length and end offset are known. If that fails, nothing changes. With
+   * `stopsAtCorruption`, an invalid header does not fail the rebuild, and the records from there on count as missing.
+   */
+  async #rebuildIndexes(indexIntervalBytes: number, stopsAtCorruption = false): Promise<void> {
+    const found = await this.#foundInFile(this.byteLength, indexIntervalBytes, stopsAtCorruption)
     found.#addLastTimestamp()
+    const isShort = found.endOffset < this.endOffset
+    // Retention and timestamp lookups must still account for the missing records.
+    if (isShort && this.maxTimestamp > found.maxTimestamp) {
+      found.maxTimestamp = this.maxTimestamp
+      found.maxTimestampOffset = this.maxTimestampOffset
+    }
     this.#takeIndexes(found)
-    await this.#replaceFiles()
+    if (isShort) this.missingFrom = found.endOffset
+    else if (found.byteLength === this.byteLength) await this.#replaceFiles(true)
   }
 
   /** This segment as the headers in its file have it, put together beside it: others use it meanwhile. */
-  async #foundInFile(byteLength: number, indexIntervalBytes: number): Promise<Segment> {
+  async #foundInFile(
+    byteLength: number,
+    indexIntervalBytes: number,
+    stopsAtCorruption = false,
+  ): Promise<Segment> {
     const { baseOffset, createdMs, jitterMs, isOnDisk } = this
     const directory = this.path.slice(0, this.path.lastIndexOf('/'))
     const found = new Segment({
       fileSystem: this.#fileSystem,
       openFiles: this.#openFiles,
-      ...{ directory, baseOffset, createdMs, jitterMs, isOnDisk },
+      ...{ directory, baseOffset, createdMs, jitterMs, isOnDisk, summaries: null },
     })
     found.beginAnew()
-    await this.file.use((file) =>
-      walkHeaders(file, this.logPath, 0, byteLength, (buffer, at) => {
-        found.#addFound(buffer, at, indexIntervalBytes)
-        return true
-      }),
-    )
+    const add = (buffer: Buffer, at: number): boolean => {
+      found.#addFound(buffer, at, indexIntervalBytes)
+      return true
+    }
+    try {
+      await this.file.use((file) => walkHeaders(file, this.logPath, 0, byteLength, add))
+    } catch (error) {
+      if (!stopsAtCorruption || !isUnreadable(error) || error.fault !== 'corrupt') throw error
+    }
     return found
   }
 
   /** Puts the indexes in the place of the files, as far as there is room. */
-  #replaceFiles(): Promise<void> {
-    return this.#inTurn(() => this.#files.replace(this.#offsetIndex, this.#timeIndex))
+  #replaceFiles(isClosed: boolean): Promise<void> {
+    return this.#writeFiles(isClosed, (offsets, times) => this.#files.replace(offsets, times))
   }
 
   /** Uses what was found from this turn on. */
@@ -289,45 +313,26 @@ export class Segment {
    * that end, timestamps and distance to the next entry are known. Nothing before it is read but the first header.
    */
   async resume(byteLength: number, indexIntervalBytes: number): Promise<void> {
-    if (!this.hasIndexFiles) return this.rebuild(byteLength, indexIntervalBytes)
     this.byteLength = byteLength
-    await this.loadIndexes(indexIntervalBytes)
+    this.missingFrom = null
+    if (!this.hasIndexFiles || !(await this.loadIndexFiles()))
+      return this.rebuild(byteLength, indexIntervalBytes)
     await this.truncateTo(byteLength, indexIntervalBytes)
     this.#completeAt = byteLength
   }
 
   /**
-   * Takes over a file that gets no more batches and that the next segment follows at `endOffset`: its timestamps are in
-   * the last time index entry, and nothing else need be known. Where that is missing, the headers are gone through.
+   * Opens a closed segment, which the next one follows at `nextOffset`. No file is read if the summary in the journal
+   * matches. Otherwise the batch headers are scanned, and `missingFrom` is set if they end too early.
    */
-  async describe(byteLength: number, endOffset: number, indexIntervalBytes: number): Promise<void> {
+  async describe(byteLength: number, nextOffset: number, indexIntervalBytes: number): Promise<void> {
+    const closed = this.#summaries?.get(this.baseOffset)?.closed
     this.byteLength = byteLength
-    this.endOffset = endOffset
-    const entry = await this.#lastTimeEntry()
-    if (entry === null) {
-      await this.#rebuildIndexes(indexIntervalBytes)
-      return
-    }
-    this.maxTimestamp = entry.timestamp
-    this.maxTimestampOffset = entry.offset
-  }
-
-  async #lastTimeEntry(): Promise<{ timestamp: number; offset: number } | null> {
-    const path = `${this.path}.timeindex`
-    const stat = await this.#fileSystem.stat(path)
-    if (stat === null || stat.byteLength === 0 || stat.byteLength % TIME_ENTRY_BYTES !== 0) return null
-    const file = await this.#fileSystem.open(path, 'read')
-    try {
-      const bytes = Buffer.alloc(TIME_ENTRY_BYTES)
-      await file.read(bytes, stat.byteLength - TIME_ENTRY_BYTES)
-      const timestamp = readInt64(bytes, 0)
-      const offset = this.baseOffset + readInt32(bytes, 8)
-      return timestamp > 0 && offset >= this.baseOffset && offset < this.endOffset
-        ? { timestamp, offset }
-        : null
-    } finally {
-      await file.close()
-    }
+    this.endOffset = nextOffset
+    this.maxTimestamp = closed?.maxTimestamp ?? NO_TIMESTAMP
+    this.maxTimestampOffset = closed?.maxTimestampOffset ?? NO_TIMESTAMP
+    if (closed?.byteLength === byteLength && closed.endOffset === nextOffset) return
+    await this.#rebuildIndexes(indexIntervalBytes, true)
   }
 
   /** Whether a batch starts at `position` whose last offset is `relativeLast` behind the base. */
@@ -351,6 +356,7 @@ export class Segment {
     const offsetIndex = this.#offsetIndex!
     const timeIndex = this.#timeIndex!
     this.#completeAt = -1
+    this.missingFrom = null
     offsetIndex.truncateToPosition(position)
     const entry = offsetIndex.count - 1
     const entryEnd = entry < 0 ? this.baseOffset : this.baseOffset + offsetIndex.lastAt(entry) + 1
@@ -412,12 +418,21 @@ export class Segment {
 
   #writeIndexes(): Promise<void> {
     this.#completeAt = -1
-    return this.#inTurn(() => this.#files.append(this.#offsetIndex, this.#timeIndex))
+    return this.#writeFiles(false, (offsets, times) => this.#files.append(offsets, times))
   }
 
-  /** Changes of the index files come one after the other. */
-  #inTurn(change: () => Promise<void>): Promise<void> {
-    const done = this.#persisting.then(change)
+  /** Runs one write of the index files at a time. Stores their checksums in the journal unless `write` returns false. */
+  #writeFiles(
+    isClosed: boolean,
+    write: (offsets: OffsetIndex, times: TimeIndex) => Promise<unknown>,
+  ): Promise<void> {
+    const done = this.#persisting.then(async () => {
+      if (this.#offsetIndex === null || this.#timeIndex === null) return
+      const { byteLength, endOffset, maxTimestamp, maxTimestampOffset } = this
+      if ((await write(this.#offsetIndex, this.#timeIndex)) === false) return
+      const closed = isClosed ? { byteLength, endOffset, maxTimestamp, maxTimestampOffset } : null
+      this.#summaries?.set(this.baseOffset, this.#files.summary(closed))
+    })
     this.#persisting = done.catch(() => {})
     return done
   }
@@ -437,7 +452,7 @@ export class Segment {
     if (!isFollowed && !this.hasUnwritten) return
     this.#completeAt = -1
     this.#addLastTimestamp()
-    if (isFollowed) await this.#inTurn(() => this.#files.complete(this.#offsetIndex, this.#timeIndex))
+    if (isFollowed) await this.#writeFiles(true, (offsets, times) => this.#files.complete(offsets, times))
     else await this.#writeIndexes().catch(unlessLack)
   }
 

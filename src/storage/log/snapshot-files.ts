@@ -1,12 +1,13 @@
 import { offsetName, offsetOfName, SNAPSHOT_SUFFIX } from '../files/file-names.ts'
 import { type FileSystem, readWhole, replaceFile } from '../files/file-system.ts'
+import { isUnreadable } from '../files/storage-error.ts'
 import type { TakenSnapshot } from './log-context.ts'
 
 /** How many of the newest snapshots stay besides those that a segment starts with. */
 const KEPT_SNAPSHOTS = 2
 
 /** The offsets that `<offset>.snapshot` files are there for, ascending. */
-export async function listSnapshots(fileSystem: FileSystem, directory: string): Promise<number[]> {
+async function listSnapshots(fileSystem: FileSystem, directory: string): Promise<number[]> {
   return snapshotsAmong(await fileSystem.list(directory))
 }
 
@@ -15,13 +16,18 @@ export function snapshotsAmong(names: readonly string[]): number[] {
   return names.map((name) => offsetOfName(name, SNAPSHOT_SUFFIX)).filter((offset) => offset !== null)
 }
 
-/** Bytes of a snapshot, or null. */
+/** The bytes of a snapshot; null if the file is missing or the disk cannot read it. */
 export function readSnapshot(
   fileSystem: FileSystem,
   directory: string,
   offset: number,
 ): Promise<Buffer | null> {
-  return readWhole(fileSystem, `${directory}/${offsetName(offset)}${SNAPSHOT_SUFFIX}`)
+  return readWhole(fileSystem, `${directory}/${offsetName(offset)}${SNAPSHOT_SUFFIX}`).catch(
+    (error: unknown) => {
+      if (isUnreadable(error)) return null
+      throw error
+    },
+  )
 }
 
 /** Writes a snapshot so that it is whole or not there. */

@@ -1,6 +1,9 @@
 import { readInt16, readInt64, writeInt16, writeInt64 } from '../../base/bytes.ts'
+import { crc32c } from '../../protocol/crc32c.ts'
 import { offsetName, offsetOfName } from '../files/file-names.ts'
-import { type FileSystem, type OpenFile, replaceFile, writeFully } from '../files/file-system.ts'
+import { type FileSystem, type OpenFile, openIfThere, replaceFile, writeFully } from '../files/file-system.ts'
+import { isUnreadable } from '../files/storage-error.ts'
+import type { SegmentSummaries } from './segment-summaries.ts'
 
 /**
  * The file `<base offset>.txnindex` beside a segment: Kafka's. The transactions that were aborted by a marker in the
@@ -62,13 +65,36 @@ export function decodeAborted(bytes: Buffer, baseOffset: number): AbortedTransac
   return transactions
 }
 
+/** The CRC-32C of a segment's `.txnindex` file: 0 if the file is missing or empty, -1 if the disk cannot read it. */
+async function txnIndexCrcOf(fileSystem: FileSystem, directory: string, baseOffset: number): Promise<number> {
+  const file = await openIfThere(fileSystem, `${directory}/${nameOf(baseOffset)}`)
+  if (file === null) return 0
+  try {
+    const slice = Buffer.allocUnsafe(SLICE_ENTRIES * ENTRY_BYTES)
+    for (let position = 0, crc = 0; ; position += slice.length) {
+      const count = await file.read(slice, position)
+      crc = crc32c(slice, 0, count, crc)
+      if (count < slice.length) return crc
+    }
+  } catch (error) {
+    if (isUnreadable(error)) return -1
+    throw error
+  } finally {
+    await file.close()
+  }
+}
+
+type Checksums = Pick<SegmentSummaries, 'txnIndexCrc' | 'setTxnIndexCrc' | 'txnIndexCrcsDurable'>
+
 /**
  * The aborted transactions of one log, for readers of committed records (E11). All of them are in memory. A snapshot
  * of the producers is only written behind `persist`: what the files do not hold follows from the batches behind it.
+ * A missing entry exposes aborted records, so the checksum of each file is stored in the journal and checked by `verify`.
  */
 export class TransactionIndex {
   readonly #fileSystem: FileSystem
   readonly #directory: string
+  readonly #checksums: Checksums | null
   /** The entries by the offset of the marker. */
   readonly #entries: AbortedTransaction[] = []
   /** Number of the first entries that are in the files, durably. */
@@ -79,7 +105,8 @@ export class TransactionIndex {
   readonly #stale = new Set<number>()
   #persisting: Promise<void> = Promise.resolve()
 
-  constructor(fileSystem: FileSystem, directory: string) {
+  constructor(fileSystem: FileSystem, directory: string, checksums: Checksums | null = null) {
+    this.#checksums = checksums
     this.#fileSystem = fileSystem
     this.#directory = directory
   }
@@ -89,14 +116,36 @@ export class TransactionIndex {
   }
 
   /**
+   * Compares the files of the segments at `baseOffsets` with their checksums. Resolves to the base offset of the first
+   * segment whose file is lost or differs, or to infinity. The caller must replay the log from that offset or an earlier
+   * one; `persist` then rewrites the files. `names` lists the directory.
+   */
+  async verify(baseOffsets: readonly number[], names: readonly string[]): Promise<number> {
+    await this.#persisting
+    const present = new Set(names.map((name) => offsetOfName(name, TRANSACTION_INDEX_SUFFIX)))
+    let verifiedEnd = Number.POSITIVE_INFINITY
+    for (const baseOffset of baseOffsets) {
+      const crc = present.has(baseOffset)
+        ? await txnIndexCrcOf(this.#fileSystem, this.#directory, baseOffset)
+        : 0
+      if (crc === this.#checksums?.txnIndexCrc(baseOffset)) continue
+      this.#stale.add(baseOffset)
+      verifiedEnd = Math.min(verifiedEnd, baseOffset)
+    }
+    return verifiedEnd
+  }
+
+  /**
    * Reads the files of a log that starts at `startOffset`, up to before `endOffset`: that of the snapshot that was restored,
    * since below it they are whole. `names` are those in the directory, null where they are to be asked for.
    */
   async load(startOffset: number, endOffset: number, names: readonly string[] | null = null): Promise<void> {
     this.#entries.length = 0
+    this.#persistedCount = 0
+    this.#tail = noTail()
     for (const name of names ?? (await this.#fileSystem.list(this.#directory))) {
       const baseOffset = offsetOfName(name, TRANSACTION_INDEX_SUFFIX)
-      if (baseOffset === null) continue
+      if (baseOffset === null || (baseOffset >= endOffset && this.#stale.has(baseOffset))) continue
       const file = await this.#fileSystem.open(`${this.#directory}/${name}`, 'read')
       try {
         const length = await this.#loadFile(file, baseOffset, startOffset, endOffset)
@@ -177,7 +226,7 @@ export class TransactionIndex {
     const last = baseOffsets[baseOffsets.length - 1]
     return this.#enqueue(async () => {
       if (wasPersisted && last !== undefined) await this.#write(last, Number.POSITIVE_INFINITY, endOffset)
-    })
+    }, false)
   }
 
   /** Brings to stable storage what ended before `limitOffset`, up to which the log is durable. */
@@ -209,8 +258,12 @@ export class TransactionIndex {
     return this.#enqueue(() => this.#write(baseOffset, endOffset, Number.POSITIVE_INFINITY))
   }
 
-  #enqueue(work: () => Promise<void>): Promise<void> {
-    const done = this.#persisting.then(work)
+  /** Runs one change of the files at a time. By default it also waits until their checksums are durable. */
+  #enqueue(work: () => Promise<void>, awaitsChecksums = true): Promise<void> {
+    const done = this.#persisting.then(async () => {
+      await work()
+      if (awaitsChecksums) await this.#checksums?.txnIndexCrcsDurable()
+    })
     this.#persisting = done.catch(() => {})
     return done
   }
@@ -248,8 +301,9 @@ export class TransactionIndex {
   async #append(baseOffset: number, entries: readonly AbortedTransaction[], position: number): Promise<void> {
     const file = await this.#fileSystem.open(`${this.#directory}/${nameOf(baseOffset)}`, 'update')
     try {
-      await writeEntries(file, entries, position)
+      const crc = await writeEntries(file, entries, position, this.#checksums?.txnIndexCrc(baseOffset) ?? 0)
       await file.sync()
+      this.#checksums?.setTxnIndexCrc(baseOffset, crc)
     } finally {
       await file.close()
     }
@@ -264,10 +318,12 @@ export class TransactionIndex {
     )
   }
 
-  #replace(baseOffset: number, entries: readonly AbortedTransaction[]): Promise<void> {
-    return replaceFile(this.#fileSystem, this.#directory, nameOf(baseOffset), (file) =>
-      writeEntries(file, entries, 0),
-    )
+  async #replace(baseOffset: number, entries: readonly AbortedTransaction[]): Promise<void> {
+    let crc = 0
+    await replaceFile(this.#fileSystem, this.#directory, nameOf(baseOffset), async (file) => {
+      crc = await writeEntries(file, entries, 0, 0)
+    })
+    this.#checksums?.setTxnIndexCrc(baseOffset, crc)
   }
 
   /** The index of the first entry whose marker is not before `offset`. */
@@ -302,13 +358,18 @@ function nameOf(baseOffset: number): string {
   return `${offsetName(baseOffset)}${TRANSACTION_INDEX_SUFFIX}`
 }
 
+/** Resolves to the CRC-32C of the file, given `crcBefore` of the bytes before `position`. */
 async function writeEntries(
   file: OpenFile,
   entries: readonly AbortedTransaction[],
   position: number,
-): Promise<void> {
+  crcBefore: number,
+): Promise<number> {
+  let crc = crcBefore
   for (let index = 0; index < entries.length; index += SLICE_ENTRIES) {
     const bytes = encodeAborted(entries.slice(index, index + SLICE_ENTRIES))
     await writeFully(file, [bytes], position + index * ENTRY_BYTES)
+    crc = crc32c(bytes, 0, bytes.length, crc)
   }
+  return crc
 }

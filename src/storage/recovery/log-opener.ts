@@ -1,21 +1,19 @@
 import { comparePositions, type LogPosition } from '../../base/log-position.ts'
 import { batchBaseOffset, batchLeaderEpoch, batchNextOffset } from '../../protocol/record-batch.ts'
-import { DELETED_SUFFIX, offsetOfName } from '../files/file-names.ts'
 import { isUnreadable, StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { walkOutlines } from '../log/batch-walk.ts'
 import { Log } from '../log/log.ts'
 import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext, LogHooks } from '../log/log-context.ts'
-import { Segment } from '../log/segment.ts'
-import { completeSwaps } from '../log/segment-swaps.ts'
+import type { Segment } from '../log/segment.ts'
+import { SegmentSummaries } from '../log/segment-summaries.ts'
 import { isRoomFrom, type ScanRules, scanSegment, searchBeyond } from './log-scan.ts'
 import { judgeScan, type ScanFault, type Verdict } from './recovery-table.ts'
+import { fillImportedGap, SegmentListing } from './segment-listing.ts'
 
-/** Kinds of leftovers that are no part of a log. */
-const INDEX = /\.(?:index|timeindex)$/
-/** `.log.swap` has been dealt with before. */
-const LEFTOVER = /\.(?:tmp|cleaned|swap)$/
+/** The most offsets that a segment can span. */
+const SEGMENT_OFFSETS_MAX = 2 ** 31
 
 /**
  * The result of opening a log. clean: closed in order, not scanned. whole: scanned, nothing wrong. cut: a torn write at
@@ -50,6 +48,8 @@ interface LogToOpen {
   readonly startOffset: number | null
   /** Enters such a log into the journal, by what its batches say. */
   adopt(epochs: readonly FoundEpoch[], startOffset: number, endOffset: number): JournalGroup
+  /** Whether the journal lists the log, but its directory does not exist. */
+  readonly isMissing: boolean
   /** Whether the process before ended in order. */
   readonly wasClosed: boolean
   /** The offset up to which the log has been compacted; null: never. */
@@ -69,7 +69,9 @@ class LogOpening {
   readonly #context: LogContext
   readonly #request: LogToOpen
   readonly #segments: Segment[] = []
-  readonly #fileBytes = new Map<Segment, number>()
+  readonly #summaries: SegmentSummaries
+  readonly #listing: SegmentListing
+  #fileBytes = new Map<Segment, number>()
   readonly #epochs: FoundEpoch[] = []
   /** The names in the directory; null: it has been changed since they were read. */
   #names: readonly string[] | null = null
@@ -84,10 +86,16 @@ class LogOpening {
   constructor(context: LogContext, request: LogToOpen) {
     this.#context = context
     this.#request = request
+    this.#summaries = new SegmentSummaries(context.journal, request.group)
+    this.#listing = new SegmentListing(context, request.path, this.#summaries)
   }
 
   async run(): Promise<{ log: Log; report: RecoveryReport }> {
-    const { group, path, config, hooks, topic, partition } = this.#request
+    const { group, path, isMissing } = this.#request
+    if (isMissing) {
+      this.#openMissing(group!)
+      return this.#finish(group!, 'damaged')
+    }
     const { journal } = this.#context
     await this.#listSegments()
     if (group?.isResetting) {
@@ -97,13 +105,14 @@ class LogOpening {
     const startOffset = group?.startOffset ?? this.#request.startOffset ?? this.#segments[0]?.baseOffset ?? 0
     await this.#removeBelow(startOffset)
     const firstBase = this.#segments[0]?.baseOffset ?? startOffset
-    if (this.#segments.length === 0) this.#segments.push(this.#newSegment(startOffset))
+    if (this.#segments.length === 0) this.#segments.push(this.#listing.create(startOffset))
     const outcome = await this.#recover()
     if (group !== null && this.#fault === null && this.#segments.at(-1)!.endOffset < startOffset) {
       // The first batch, whose first records were deleted before it came, was not written whole.
       await this.#removeSegments(0)
-      this.#segments.push(this.#newSegment(startOffset))
+      this.#segments.push(this.#listing.create(startOffset))
     }
+    await this.#listing.markGaps(this.#segments, group?.segments.keys() ?? [])
     if (group !== null && firstBase > startOffset) this.#missingBefore(group, firstBase)
     const isAsKnown =
       this.#names !== null && (outcome === 'clean' || (outcome === 'whole' && !this.#hasUnsynced))
@@ -113,12 +122,23 @@ class LogOpening {
     // Not before the files have followed: a start that ends here is to be repeated.
     if (group !== null && (group.isResetting || group.cutOffset !== null))
       journal.append({ type: 'log-start', ref: group.ref, startOffset: group.startOffset })
+    this.#summaries.attach(owned)
+    if (this.#fault === null) this.#summaries.retain(this.#segments.map(({ baseOffset }) => baseOffset))
+    return this.#finish(owned, outcome)
+  }
+
+  async #finish(
+    owned: JournalGroup,
+    outcome: RecoveryReport['outcome'],
+  ): Promise<{ log: Log; report: RecoveryReport }> {
+    const { path, config, hooks, topic, partition } = this.#request
     // What is missing stays claimed: the next start finds the same, whatever the file is by then.
     this.#noteDamage(owned)
     const log = new Log(this.#context, {
       path,
       group: owned,
       segments: this.#segments,
+      summaries: this.#summaries,
       config,
       hooks,
       damage: this.#fault,
@@ -148,51 +168,19 @@ class LogOpening {
   }
 
   async #listSegments(): Promise<void> {
-    const { fileSystem, openFiles } = this.#context
-    const { path } = this.#request
-    const names = await completeSwaps(fileSystem, path, await fileSystem.list(path))
+    const { names, fileBytes } = await this.#listing.list()
     this.#names = names
-    const logs = new Set(names.filter((name) => name.endsWith('.log')))
-    const indexed = new Set(
-      names.filter((name) => INDEX.test(name)).map((name) => name.replace(INDEX, '.log')),
-    )
-    for (const name of names) {
-      const isOrphan = INDEX.test(name) && !logs.has(name.replace(INDEX, '.log'))
-      if (name.endsWith(DELETED_SUFFIX) || LEFTOVER.test(name) || isOrphan) {
-        await fileSystem.unlink(`${path}/${name}`)
-        continue
-      }
-      const baseOffset = offsetOfName(name, '.log')
-      if (baseOffset === null) continue
-      const stat = await fileSystem.stat(`${path}/${name}`)
-      const segment = new Segment({
-        fileSystem,
-        openFiles,
-        directory: path,
-        baseOffset,
-        createdMs: stat!.modifiedMs,
-        jitterMs: 0,
-        isOnDisk: true,
-        hasIndexFiles: indexed.has(name),
-      })
-      this.#segments.push(segment)
-      this.#fileBytes.set(segment, stat!.byteLength)
-    }
+    this.#fileBytes = fileBytes
+    for (const segment of fileBytes.keys()) this.#segments.push(segment)
   }
 
-  #newSegment(baseOffset: number): Segment {
-    const { fileSystem, openFiles, environment } = this.#context
-    const directory = this.#request.path
-    const createdMs = environment.wallMs()
-    return new Segment({
-      fileSystem,
-      openFiles,
-      directory,
-      baseOffset,
-      createdMs,
-      jitterMs: 0,
-      isOnDisk: false,
-    })
+  /** Opens a log whose directory is missing, as an empty and damaged log. The directory is not created. */
+  #openMissing(group: JournalGroup): void {
+    this.#names = []
+    const segment = this.#listing.create(group.startOffset)
+    this.#segments.push(segment)
+    this.#fault = new StorageError('missing', this.#request.path, 'the partition directory is missing')
+    this.#owed = group.claim ?? this.#end(segment)
   }
 
   /** Segments that retention let go, and whose files were not yet removed. */
@@ -284,8 +272,7 @@ class LogOpening {
     const { indexIntervalBytes } = this.#request.config
     segment.byteLength = this.#fileBytes.get(segment)!
     try {
-      if (segment.hasIndexFiles) await segment.loadIndexes(indexIntervalBytes)
-      const index = segment.offsetIndex
+      const index = segment.hasIndexFiles && (await segment.loadIndexFiles()) ? segment.offsetIndex : null
       const entry = index?.floorByOffset(trustedEnd - 1 - segment.baseOffset) ?? -1
       if (index === null || entry < 0) segment.beginAnew()
       else {
@@ -334,7 +321,8 @@ class LogOpening {
       this.#hasUnsynced ||= found.position > start || found.position === 0
       if (found.fault !== null) return this.#settle(index, found.position, found.fault)
       if (found.position > start) await segment.file.sync()
-      if (index < this.#segments.length - 1) await this.#completeSegment(segment)
+      if (index < this.#segments.length - 1)
+        await this.#completeSegment(segment, this.#segments[index + 1]!.baseOffset)
     }
     return this.#settleWhole()
   }
@@ -373,7 +361,17 @@ class LogOpening {
   }
 
   /** Completes a segment that another follows. */
-  async #completeSegment(segment: Segment): Promise<void> {
+  async #completeSegment(segment: Segment, nextOffset: number): Promise<void> {
+    const { group, cleanedEnd, config } = this.#request
+    const isCompactedImport = group === null && cleanedEnd !== null
+    if (
+      isCompactedImport &&
+      segment.endOffset < nextOffset &&
+      nextOffset - segment.baseOffset <= SEGMENT_OFFSETS_MAX
+    ) {
+      if (this.#epochs.length === 0) this.#noteEpoch(0, segment.endOffset)
+      await fillImportedGap(segment, nextOffset, this.#epochs.at(-1)!.epoch, config.indexIntervalBytes)
+    }
     await segment.seal(true)
     this.#context.segmentCache.touch(segment)
   }

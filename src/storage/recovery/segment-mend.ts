@@ -61,7 +61,7 @@ export class SegmentMend {
     this.#isStopped = options.isStopped
     const { fileSystem, openFiles } = log.batches.context
     this.#fresh = new Segment({
-      ...{ fileSystem, openFiles, directory: log.path, isOnDisk: false },
+      ...{ fileSystem, openFiles, directory: log.path, isOnDisk: false, summaries: log.batches.summaries },
       baseOffset: segment.baseOffset,
       createdMs: segment.createdMs,
       jitterMs: segment.jitterMs,
@@ -104,6 +104,8 @@ export class SegmentMend {
       if (next.missingTo !== null && !(await this.#fetch(file, next.missingTo))) return false
       await this.#pause()
     }
+    // The file may have been lost, or truncated at a batch boundary.
+    if (this.#fresh.endOffset < endOffset && !(await this.#fetch(file, endOffset))) return false
     return this.#fresh.endOffset === endOffset
   }
 

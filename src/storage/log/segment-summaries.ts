@@ -1,0 +1,67 @@
+import type { Journal } from '../journal/journal.ts'
+import type { JournalGroup } from '../journal/journal-record.ts'
+import { type SegmentSummary, summaryFields } from '../journal/segment-summary.ts'
+
+/**
+ * The sizes and checksums of one log's files, stored in the journal (ADR 39). A file is used only if it matches; otherwise
+ * it is rebuilt from the batches. A record that a crash loses therefore costs time, but never correctness.
+ */
+export class SegmentSummaries {
+  readonly #journal: Journal
+  #group: JournalGroup | null
+  /** The summaries of an imported log, until the journal has a group for it. */
+  #pending: [baseOffset: number, summary: SegmentSummary][] = []
+  #txnIndexLsn = 0
+
+  constructor(journal: Journal, group: JournalGroup | null) {
+    this.#journal = journal
+    this.#group = group
+  }
+
+  /** Stores the summaries that were collected while an imported log was scanned. */
+  attach(group: JournalGroup): void {
+    this.#group = group
+    for (const [baseOffset, summary] of this.#pending.splice(0)) this.set(baseOffset, summary)
+  }
+
+  get(baseOffset: number): SegmentSummary | undefined {
+    return this.#group?.segments.get(baseOffset)
+  }
+
+  set(baseOffset: number, summary: SegmentSummary): void {
+    if (this.#group === null) {
+      this.#pending.push([baseOffset, summary])
+      return
+    }
+    const stored = this.get(baseOffset)
+    const isSame = stored !== undefined && summaryFields(stored).join() === summaryFields(summary).join()
+    if (!isSame && !this.#journal.isClosing)
+      this.#journal.append({ type: 'segment', ref: this.#group.ref, baseOffset, summary })
+  }
+
+  /** The CRC-32C that a segment's `.txnindex` file must have; 0 if the file must be missing or empty. */
+  txnIndexCrc(baseOffset: number): number {
+    return this.#group!.txnIndexCrcs.get(baseOffset) ?? 0
+  }
+
+  setTxnIndexCrc(baseOffset: number, crc: number): void {
+    if (crc === this.txnIndexCrc(baseOffset) || this.#journal.isClosing) return
+    this.#txnIndexLsn = this.#journal.append({ type: 'txn-index', ref: this.#group!.ref, baseOffset, crc })
+  }
+
+  /** Resolves when all `.txnindex` checksums are durable. Rejects if the journal lacks disk space. */
+  txnIndexCrcsDurable(): Promise<void> {
+    return this.#journal.durableUnlessFull(this.#txnIndexLsn)
+  }
+
+  /** Removes the entries of all segments other than those at `baseOffsets`. */
+  retain(baseOffsets: readonly number[]): void {
+    const { ref, segments, txnIndexCrcs } = this.#group!
+    if (this.#journal.isClosing || segments.size + txnIndexCrcs.size === 0) return
+    const kept = new Set(baseOffsets)
+    for (const baseOffset of segments.keys())
+      if (!kept.has(baseOffset)) this.#journal.append({ type: 'segment', ref, baseOffset, summary: null })
+    for (const baseOffset of txnIndexCrcs.keys())
+      if (!kept.has(baseOffset)) this.setTxnIndexCrc(baseOffset, 0)
+  }
+}

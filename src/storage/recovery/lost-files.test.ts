@@ -1,0 +1,200 @@
+import { describe, expect, it } from 'vitest'
+import { flush, kept, NOW_MS, openCompacted } from '../../../test/support/compacted-log.ts'
+import { appendKeyed, appendMarker, compact, readCommitted } from '../../../test/support/compaction.ts'
+import { baseOffsets, openDirectory, readBytes } from '../../../test/support/storage.ts'
+import { producerHooks } from '../../broker/partition/producer-hooks.ts'
+import { batchBytes } from '../../protocol/record-batch.ts'
+import { replaceFile } from '../files/file-system.ts'
+import { MemoryFileSystem } from '../files/memory-file-system.ts'
+import { lossesOf } from '../inspection/accepted-loss.ts'
+import { checkLog } from '../inspection/log-check.ts'
+import { applyRemedy, remediesOf } from '../inspection/log-repair.ts'
+import type { Log } from '../log/log.ts'
+
+const DIRECTORY = '/data/t-0'
+const CONFIG = { segmentBytesMax: 1200, indexIntervalBytes: 100, deletes: false }
+const TRANSACTIONS = 24
+
+/** Writes several segments of transactions, two thirds of them aborted, and stops the broker. */
+async function written(ending: 'close' | 'kill', isCompacted = false): Promise<MemoryFileSystem> {
+  const opened = await openCompacted(new MemoryFileSystem(), CONFIG)
+  const { log, producers, directory } = opened
+  const writer = { producerId: 7, sequence: 0, isTransactional: true }
+  for (let index = 0; index < TRANSACTIONS; index++) {
+    const record = {
+      key: `k${index}`,
+      value: 'x'.repeat(index % 3 === 0 ? 300 : 10),
+      timestamp: NOW_MS + 10 * index,
+    }
+    appendKeyed(log, producers, [record], { writer })
+    appendMarker(log, producers, writer, index % 3 === 0)
+  }
+  await flush(opened)
+  if (isCompacted) await compact(log, producers, kept(opened))
+  await directory.checkpoint()
+  directory.journal.writeClaims()
+  await directory.journal.durable(directory.journal.lastLsn)
+  if (ending === 'close') await directory.close()
+  return opened.fileSystem.kill()
+}
+
+async function reopened(disk: MemoryFileSystem): Promise<Log> {
+  const directory = await openDirectory(disk, { config: CONFIG, hooksOf: () => producerHooks().hooks })
+  return directory.get('t', 0)!
+}
+
+/** Everything that clients, retention and compaction get from a log. */
+async function served(log: Log): Promise<unknown> {
+  const retained = log.batches.segments.retained()
+  const lookups: unknown[] = []
+  for (let offset = log.endOffset - 1; offset >= 0; offset--) {
+    lookups.push(baseOffsets((await readBytes(log, offset, 1)).bytes))
+    lookups.push(await log.offsetForTimestamp(NOW_MS + 5 * offset, log.endOffset))
+  }
+  const records = await readCommitted(log)
+  return { retained, lookups, records, epoch: log.endOffsetForEpoch(1), cleanedEnd: log.cleanedEnd }
+}
+
+async function pathsOf(disk: MemoryFileSystem, suffix: string): Promise<string[]> {
+  const paths = [
+    ...(await disk.list('/data')).map((name) => `/data/${name}`),
+    ...(await disk.list(DIRECTORY)).map((name) => `${DIRECTORY}/${name}`),
+  ]
+  return paths.filter((path) => path.endsWith(suffix))
+}
+
+function overwrite(disk: MemoryFileSystem, path: string, bytes: Buffer): Promise<void> {
+  const slash = path.lastIndexOf('/')
+  return replaceFile(disk, path.slice(0, slash), path.slice(slash + 1), Buffer.from(bytes))
+}
+
+async function findingsOf(disk: MemoryFileSystem) {
+  const { findings } = await checkLog(disk, '/data', { readsRecords: false })
+  return findings.filter(({ kind }) => kind !== 'note')
+}
+
+type Damage = (disk: MemoryFileSystem, path: string, entryBytes: number) => Promise<void>
+
+const DAMAGES: Readonly<Record<string, Damage>> = {
+  lost: (disk, path) => disk.unlink(path),
+  truncated: (disk, path, entryBytes) => overwrite(disk, path, disk.peek(path).subarray(0, -entryBytes)),
+  'one bit flipped': async (disk, path, entryBytes) => {
+    // In the last entry, the low byte of a producer id, position or timestamp: the entry stays well-formed.
+    const at = disk.peek(path).length - entryBytes + Math.min(entryBytes - 1, entryBytes === 34 ? 9 : 7)
+    disk.poke(path, at, Buffer.from([disk.peek(path)[at]! ^ 2]))
+  },
+  "another segment's": async (disk, path) => {
+    const paths = await pathsOf(disk, path.slice(path.lastIndexOf('.')))
+    await overwrite(disk, path, disk.peek(paths.find((other) => !disk.peek(other).equals(disk.peek(path)))!))
+  },
+}
+
+describe('a damaged derived file does not change what a log serves', () => {
+  const kinds: readonly (readonly [suffix: string, entryBytes: number, isCompacted: boolean])[] = [
+    ['.txnindex', 34, false],
+    ['.index', 8, false],
+    ['.timeindex', 12, false],
+    ['.snapshot', 46, false],
+    ['-checkpoint', 2, true],
+  ]
+  for (const ending of ['close', 'kill'] as const)
+    it.each(kinds)(`%s, after a ${ending}`, async (suffix, entryBytes, isCompacted) => {
+      const intact = await written(ending, isCompacted)
+      const expected = await served(await reopened(await copyOf(intact)))
+      const all = await pathsOf(intact, suffix)
+      const paths = isCompacted ? all : [all[1]!, all.at(-1)!]
+      for (const [name, damage] of Object.entries(DAMAGES).slice(0, suffix.endsWith('index') ? 4 : 3))
+        for (const path of paths) {
+          const disk = await copyOf(intact)
+          await damage(disk, path, entryBytes)
+          expect(await served(await reopened(disk)), `${path}: ${name}`).toEqual(expected)
+        }
+    })
+
+  it.each(Object.keys(DAMAGES))(
+    'log check reports a .txnindex until it is rebuilt or repaired: %s',
+    async (name) => {
+      const disk = await written('close')
+      const expected = await served(await reopened(await copyOf(disk)))
+      const path = (await pathsOf(disk, '.txnindex'))[1]!
+      await DAMAGES[name]!(disk, path, 34)
+      const findings = await findingsOf(disk)
+      expect(findings).toMatchObject([{ kind: 'stale', path }])
+      const repaired = await copyOf(disk)
+      for (const remedy of remediesOf(findings)) await applyRemedy(repaired, remedy)
+      await reopened(disk)
+      expect([await findingsOf(disk), await findingsOf(repaired)]).toEqual([[], []])
+      expect(await served(await reopened(repaired))).toEqual(expected)
+    },
+  )
+
+  it('startup reads no file of an intact closed segment, except its .txnindex', async () => {
+    const disk = await written('close')
+    const opened: string[] = []
+    disk.onOperation = ({ kind, path }) => {
+      if (kind === 'open' && path.startsWith(`${DIRECTORY}/${'0'.repeat(20)}`))
+        opened.push(path.slice(path.indexOf('.')))
+      return null
+    }
+    await reopened(disk)
+    expect(new Set(opened)).toEqual(new Set(['.txnindex']))
+  })
+})
+
+describe.each([false, true])('a gap between segments (compacted: %s)', (isCompacted) => {
+  const losses: Readonly<Record<string, (disk: MemoryFileSystem, path: string) => Promise<void>>> = {
+    'a lost segment': (disk, path) => disk.unlink(path),
+    'a segment truncated at a batch boundary': (disk, path) =>
+      overwrite(disk, path, disk.peek(path).subarray(0, batchBytes(disk.peek(path), 0))),
+  }
+  for (const ending of ['close', 'kill'] as const)
+    it.each(Object.keys(losses))(
+      `is an error until the loss is accepted: %s, after a ${ending}`,
+      async (name) => {
+        let disk = await written(ending, isCompacted)
+        const before = await readCommitted(await reopened(await copyOf(disk)))
+        const [, path, next] = await pathsOf(disk, '.log')
+        const endOffset = Number(next!.slice(-24, -4))
+        await losses[name]!(disk, path!)
+        expect((await findingsOf(disk)).filter(({ kind }) => kind === 'damaged')).toMatchObject([
+          { path: next },
+        ])
+        let from = -1
+        for (let start = 1; start <= 2; start++) {
+          const log = await reopened(disk)
+          from = log.corruptions.readEnd(0)
+          expect(log.corruptions.within(0, log.endOffset)).toEqual([{ baseOffset: from, endOffset }])
+          await expect(readBytes(log, from)).rejects.toMatchObject({ fault: 'corrupt' })
+          await expect(log.forEachBatchFrom(0, () => {})).rejects.toMatchObject({ fault: 'corrupt' })
+          disk = disk.kill()
+        }
+        for (const loss of await lossesOf(disk, DIRECTORY)) await loss.accept()
+        // The first transaction after the gap is left out: consumers can take it for part of one whose marker was lost.
+        const after = (await readCommitted(await reopened(disk))).filter(({ offset }) => offset !== endOffset)
+        expect(after).toEqual(before.filter(({ offset }) => offset < from || offset > endOffset))
+      },
+    )
+})
+
+it("a gap that Kafka's cleaner left between segments is not damage in an imported log", async () => {
+  let disk = await written('close', true)
+  await disk.unlink((await pathsOf(disk, '.log'))[1]!)
+  for (const path of await pathsOf(disk, '')) if (path.startsWith('/data/raft.')) await disk.unlink(path)
+  for (let start = 1; start <= 2; start++) {
+    const log = await reopened(disk)
+    expect([log.damage, log.corruptions.count, (await readCommitted(log)).length]).toEqual([null, 0, 7])
+    disk = disk.kill()
+  }
+})
+
+it('a journal that was truncated after a clean shutdown is rejected', async () => {
+  const disk = await written('close')
+  await overwrite(disk, '/data/raft.journal', Buffer.alloc(0))
+  await expect(reopened(disk)).rejects.toThrow('the journal is truncated or outdated')
+})
+
+async function copyOf(disk: MemoryFileSystem): Promise<MemoryFileSystem> {
+  const copy = new MemoryFileSystem()
+  for (const path of await pathsOf(disk, '')) if (path !== DIRECTORY) copy.poke(path, 0, disk.peek(path))
+  return copy
+}

@@ -1,0 +1,114 @@
+import { emptyBatch } from '../../protocol/record-batch.ts'
+import { DELETED_SUFFIX, offsetOfName } from '../files/file-names.ts'
+import { writeFully } from '../files/file-system.ts'
+import type { LogContext } from '../log/log-context.ts'
+import { Segment } from '../log/segment.ts'
+import type { SegmentSummaries } from '../log/segment-summaries.ts'
+import { completeSwaps } from '../log/segment-swaps.ts'
+
+const INDEX = /\.(?:index|timeindex)$/
+/** Temporary files. A `.log.swap` file has already been renamed when this is checked. */
+const LEFTOVER = /\.(?:tmp|cleaned|swap)$/
+
+/** Creates the segment objects of a log that is being opened. */
+export class SegmentListing {
+  readonly #context: LogContext
+  readonly #path: string
+  readonly #summaries: SegmentSummaries
+
+  constructor(context: LogContext, path: string, summaries: SegmentSummaries) {
+    this.#context = context
+    this.#path = path
+    this.#summaries = summaries
+  }
+
+  /** Lists the directory and deletes leftover files. Resolves to its names, and to each segment with its file size. */
+  async list(): Promise<{ names: readonly string[]; fileBytes: Map<Segment, number> }> {
+    const { fileSystem } = this.#context
+    const path = this.#path
+    const names = await completeSwaps(fileSystem, path, await fileSystem.list(path))
+    const logs = new Set(names.filter((name) => name.endsWith('.log')))
+    const indexed = new Set(
+      names.filter((name) => INDEX.test(name)).map((name) => name.replace(INDEX, '.log')),
+    )
+    const fileBytes = new Map<Segment, number>()
+    for (const name of names) {
+      const isOrphan = INDEX.test(name) && !logs.has(name.replace(INDEX, '.log'))
+      if (name.endsWith(DELETED_SUFFIX) || LEFTOVER.test(name) || isOrphan) {
+        await fileSystem.unlink(`${path}/${name}`)
+        continue
+      }
+      const baseOffset = offsetOfName(name, '.log')
+      if (baseOffset === null) continue
+      const stat = (await fileSystem.stat(`${path}/${name}`))!
+      const file = { createdMs: stat.modifiedMs, isOnDisk: true, hasIndexFiles: indexed.has(name) }
+      fileBytes.set(this.create(baseOffset, file), stat.byteLength)
+    }
+    return { names, fileBytes }
+  }
+
+  /** Creates a segment object; by default, one that has no file yet. */
+  create(
+    baseOffset: number,
+    file?: { createdMs: number; isOnDisk: boolean; hasIndexFiles: boolean },
+  ): Segment {
+    const { fileSystem, openFiles, environment } = this.#context
+    return new Segment({
+      ...{
+        fileSystem,
+        openFiles,
+        directory: this.#path,
+        baseOffset,
+        jitterMs: 0,
+        summaries: this.#summaries,
+      },
+      ...(file ?? { createdMs: environment.wallMs(), isOnDisk: false }),
+    })
+  }
+
+  /**
+   * Marks the gaps between `segments` as missing records. Each lost segment that the journal knows (`knownBases`) is
+   * inserted again with an empty file, so that it is repaired on its own and its `.txnindex` is still verified.
+   */
+  async markGaps(segments: Segment[], knownBases: Iterable<number>): Promise<void> {
+    let bases: number[] | null = null
+    for (let index = 0; index + 1 < segments.length; index++) {
+      const segment = segments[index]!
+      const dataEnd = segment.missingFrom ?? segment.endOffset
+      let next = segments[index + 1]!.baseOffset
+      if (dataEnd >= next) continue
+      bases ??= [...knownBases].sort((a, b) => a - b)
+      const lost = bases.find((base) => base >= dataEnd && base > segment.baseOffset)
+      if (lost !== undefined && lost < next) {
+        segments.splice(index + 1, 0, await this.#recreate(lost))
+        next = lost
+      }
+      segment.endOffset = next
+      segment.missingFrom = dataEnd < next ? dataEnd : null
+    }
+  }
+
+  async #recreate(baseOffset: number): Promise<Segment> {
+    const segment = this.create(baseOffset)
+    await segment.file.use(async () => {})
+    const closed = this.#summaries.get(baseOffset)?.closed
+    segment.maxTimestamp = closed?.maxTimestamp ?? segment.maxTimestamp
+    return segment
+  }
+}
+
+/**
+ * Extends an imported segment up to `endOffset` with a batch that has no records. Kafka's log cleaner leaves gaps between
+ * segments, which would otherwise be indistinguishable from lost files.
+ */
+export async function fillImportedGap(
+  segment: Segment,
+  endOffset: number,
+  epoch: number,
+  indexIntervalBytes: number,
+): Promise<void> {
+  const batch = emptyBatch(segment.endOffset, endOffset, epoch)
+  await segment.file.use((file) => writeFully(file, [batch], segment.byteLength))
+  await segment.file.sync()
+  segment.add(batch, 0, indexIntervalBytes)
+}
