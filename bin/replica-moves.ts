@@ -1,6 +1,7 @@
 import { isSameSet } from '../src/broker/metadata/partition-image.ts'
 import { partitionKey, type TopicPartition } from '../src/client/position.ts'
 import { copiedParts, type Move, movesUnderWay, reassign } from '../src/client/reassignments.ts'
+import { unthrottle } from '../src/client/replication-throttle.ts'
 import { delay } from '../src/client/retry.ts'
 import { CliError, EXIT_FAILED, EXIT_OK, EXIT_USAGE } from './exit-code.ts'
 import { everyPartition, namesOf } from './named-partitions.ts'
@@ -137,6 +138,30 @@ export async function untilMoved(
   } finally {
     unsubscribe()
     progress.end()
+  }
+}
+
+/** Waits for a plan, then removes its throttle, also if the plan was cancelled. Reassignments that continue keep the throttle. */
+export async function untilPlanDone(
+  session: Session,
+  plan: readonly Planned[],
+  waitMs: number,
+  isThrottled: boolean,
+): Promise<number> {
+  const { io, json, cluster } = session
+  try {
+    return plan.length === 0 ? EXIT_OK : await untilMoved(session, plan, waitMs, plan)
+  } finally {
+    if (isThrottled) {
+      await unthrottle(
+        cluster,
+        plan.map(({ topic }) => topic),
+      )
+      if (!json && (await movesUnderWay(cluster)).length > 0)
+        io.note(
+          "the replication throttle stays in place: when all reassignments have finished, remove it with 'millrace cluster rebalance --cancel'",
+        )
+    }
   }
 }
 

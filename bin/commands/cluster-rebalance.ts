@@ -8,7 +8,7 @@ import { balanceOf } from '../balance.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../exit-code.ts'
 import { parseByteRate } from '../parse.ts'
 import { formatBytes } from '../progress.ts'
-import { cancelMoves, carryOut, untilMoved, waitMsOf } from '../replica-moves.ts'
+import { cancelMoves, carryOut, untilPlanDone, waitMsOf } from '../replica-moves.ts'
 import type { Session } from '../session.ts'
 import type { Wiring } from '../wiring.ts'
 
@@ -76,17 +76,12 @@ export async function untilBalanced(
   waitMs: number,
   bytesPerSecond: number | undefined,
 ): Promise<number> {
-  const exitCode = plan.length === 0 ? EXIT_OK : await untilMoved(session, plan, waitMs, plan)
+  const exitCode = await untilPlanDone(session, plan, waitMs, bytesPerSecond !== undefined)
   // Who does not lead by then will when the brokers look for it the next time.
   if (plan.length > 0)
     await electLeaders(session.cluster, plan, 'preferred').catch((error: unknown) => {
       if (!(error instanceof ClientError)) throw error
     })
-  if (bytesPerSecond !== undefined)
-    await unthrottle(
-      session.cluster,
-      plan.map(({ topic }) => topic),
-    )
   return exitCode
 }
 

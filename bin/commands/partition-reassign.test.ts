@@ -97,6 +97,7 @@ it('a throttle outlasts the end of another plan, and who waits for a move hears 
     1,
     expect.stringContaining('the replicas of t [0] do not match the plan'),
   ])
+  expect(await isThrottled()).toBe(false)
 })
 
 it('partition reassign says what is wrong with a file', async () => {

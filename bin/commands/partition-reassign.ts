@@ -8,7 +8,7 @@ import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../e
 import { everyPartition, namesOf, partitionsOf, wantedReplicas } from '../named-partitions.ts'
 import { collectWholes, parseByteRate } from '../parse.ts'
 import { type ListedReplicas, readReassignment, readTopics, reassignmentText } from '../reassignment-file.ts'
-import { among, cancelMoves, untilMoved, waitMsOf } from '../replica-moves.ts'
+import { among, cancelMoves, untilPlanDone, waitMsOf } from '../replica-moves.ts'
 import { report, type Session } from '../session.ts'
 import type { Wiring } from '../wiring.ts'
 
@@ -88,9 +88,7 @@ async function executePlan(
       )
     return EXIT_OK
   }
-  const exitCode = await untilMoved(session, plan, waitMs, plan)
-  if (options.throttle !== undefined) await unthrottle(cluster, topicsOf(plan))
-  return exitCode
+  return untilPlanDone(session, plan, waitMs, options.throttle !== undefined)
 }
 
 /** Whether the partitions are where the plan wants them; then throttles are taken back. */
