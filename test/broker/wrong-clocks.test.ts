@@ -17,6 +17,7 @@ beforeAll(async () => {
   const settings = {
     'log.retention.check.interval.ms': '200',
     'offsets.retention.check.interval.ms': '200',
+    'log.cleaner.backoff.ms': '200',
     'offsets.topic.num.partitions': '1',
   }
   cluster = await MemoryCluster.start(settings, 3, [delayed])
@@ -86,6 +87,24 @@ it('keeps committed offsets if most clocks are ahead', async () => {
   }
   const { topics } = await cluster.done(coordinator.client.call('OffsetFetch', 5, request))
   expect(topics[0]!.partitions[0]!.committedOffset).toBe(7)
+}, 20_000)
+
+it('keeps tombstones if most clocks are ahead', async () => {
+  const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1', 'min.cleanable.dirty.ratio': '0' }
+  await cluster.createTopic('table', configs)
+  const leader = await cluster.leaderOf('table')
+  const put = async (key: string, value: Buffer | null) => {
+    const records = [{ timestamp: cluster.environment.wallMs(), key: Buffer.from(key), value }]
+    await cluster.done(produce(leader.client, 'table', encodeBatch({ records })))
+    await cluster.pass(700)
+  }
+  await put('deleted', null)
+  await put('other', Buffer.from('1'))
+  for (const { system } of [leader, otherThan(leader)]) system.skewMs = MONTH_MS
+  await cluster.pass(CHECKED_MS)
+  for (const value of ['2', '3']) await put('other', Buffer.from(value))
+  const records = await cluster.done(recordsOf(leader.client, 'table'))
+  expect(records.map(({ key, value }) => `${key}=${value}`)).toEqual(['deleted=null', 'other=2', 'other=3'])
 }, 20_000)
 
 it('deletes no records when a broker starts with a clock that is ahead, and reports the clock', async () => {

@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { MemoryAccessStore } from '../../../test/support/memory-access-store.ts'
+import { promisesSettled } from '../../../test/support/turns.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { saltPassword, scramKeysOf } from '../../protocol/scram/keys.ts'
 import { DelegationTokens } from './delegation-tokens.ts'
@@ -141,4 +142,12 @@ it('a refused change of the metadata is told', async () => {
   expect(await tokens.create(ORDER)).toBe('unavailable')
   expect(await tokens.renew(tokens.hmacOf(id), 'alice', -1)).toBe('unavailable')
   expect(await tokens.expire(tokens.hmacOf(id), 'alice', -1)).toBe('unavailable')
+})
+
+it('does not purge an expired token while the expiry time is held back', async () => {
+  await made()
+  Object.assign(environment, { expiryMs: () => 0 })
+  environment.advance(30 * DAY_MS)
+  await promisesSettled()
+  expect(store.entries('delegation-token').size).toBe(1)
 })
