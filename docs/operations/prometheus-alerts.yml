@@ -24,6 +24,13 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} restarted {{ $value }} times in the last hour"
           description: "Read the last log lines before each restart to find out why the broker exited."
+      - alert: MillraceBrokerLinkDown
+        expr: millrace_peers_relayed > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Broker {{ $labels.instance }} reaches other brokers only through a relay"
+          description: "A direct link between brokers is down, and a third broker carries its traffic. The broker log names both. Check firewalls and routes."
       - alert: MillraceEventLoopBusy
         expr: |
           rate(millrace_event_loop_active_seconds_total[5m])

@@ -363,6 +363,7 @@ async function compose(
     ...services,
     dispatcher,
     listeners: sockets,
+    peers: member?.peers ?? null,
     ...upkeep,
     clock: settings.clock,
     systems: systems?.hosts ?? new Map(),

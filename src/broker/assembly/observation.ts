@@ -27,7 +27,7 @@ import { type CountedHost, coordinatorMetrics } from '../metrics/coordinator-met
 import { LoopDelay } from '../metrics/loop-delay.ts'
 import { single } from '../metrics/metric-family.ts'
 import { Metrics } from '../metrics/metrics.ts'
-import { networkMetrics } from '../metrics/network-metrics.ts'
+import { networkMetrics, peerMetrics } from '../metrics/network-metrics.ts'
 import { processMetrics } from '../metrics/process-metrics.ts'
 import { quotaMetrics } from '../metrics/quota-metrics.ts'
 import { replicationMetrics } from '../metrics/replication-metrics.ts'
@@ -63,6 +63,8 @@ export interface ObservedParts extends Pick<Coordinators, 'coordinator' | 'trans
   readonly quotas: ClientQuotas
   readonly security: Security
   readonly cuts: CutTaker
+  /** null if the broker has no inter-broker listener. */
+  readonly peers: { readonly relayedCount: number } | null
   /** The systems on the log, by name. */
   readonly systems: ReadonlyMap<string, CountedHost & MeasuredSystem>
 }
@@ -167,6 +169,7 @@ export class Observation {
     const { coordinator, transactions, registry } = parts
     const limits = this.#seriesLimits()
     this.metrics.add(networkMetrics(parts.dispatcher.counters, parts.listeners))
+    this.metrics.add(peerMetrics(parts.peers))
     this.metrics.add(quotaMetrics(parts.quotas))
     this.metrics.add(accessMetrics(parts.security.counters))
     this.metrics.add(topicMetrics(registry, limits))

@@ -174,3 +174,17 @@ function listenerFamilies(listeners: readonly Listener[]): readonly MetricFamily
 function refusals({ name, traffic }: Listener): readonly Sample[] {
   return [...traffic.refused].map(([reason, value]) => ({ labels: { listener: name, reason }, value }))
 }
+
+/** The metrics of connections to other brokers. `peers` is null for a standalone broker. */
+export function peerMetrics(peers: { readonly relayedCount: number } | null): MetricSource {
+  return {
+    families: [
+      single(
+        'gauge',
+        'millrace_peers_relayed',
+        'Number of brokers that this broker reaches only through a third broker, because the direct link is down.',
+        () => peers?.relayedCount ?? 0,
+      ),
+    ],
+  }
+}

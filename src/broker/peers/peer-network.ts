@@ -117,6 +117,11 @@ export class PeerNetwork {
     return this.isConnected(node) && this.#table.pairOf(node)?.relay !== null
   }
 
+  /** The number of brokers that are connected through a relay. */
+  get relayedCount(): number {
+    return this.#table.relayedCount
+  }
+
   /** The data directory of a broker that is connected; null: it is not. */
   directoryOf(node: number): Uuid | null {
     return this.isConnected(node) ? (this.#table.pairOf(node)?.other.directoryId ?? null) : null

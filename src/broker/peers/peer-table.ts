@@ -149,6 +149,11 @@ export class PeerTable implements PairOwner {
     return this.#peers.get(node)?.pair ?? null
   }
 
+  /** See PeerNetwork.relayedCount. */
+  get relayedCount(): number {
+    return [...this.#peers.values()].filter(({ pair }) => pair?.isOpen && pair.relay !== null).length
+  }
+
   /** The open pair of connections to `node`, if it can carry tunnels. */
   relayPairOf(node: number): PeerPair | null {
     const pair = this.pairOf(node)

@@ -25,6 +25,7 @@ test.each([
     rig.network.cut(from, to)
     await rig.pass(7000)
     expect([one!.peers.isRelayed(3), three!.peers.isRelayed(1)]).toEqual([true, true])
+    expect(one!.peers.relayedCount).toBe(1)
     const eventCount = one!.events.length
     await rig.pass(20_000)
     expect(one!.events).toHaveLength(eventCount)
