@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest'
+import { MemoryMachineLog } from '../../../test/support/memory-machine-log.ts'
+import { startedOn } from '../../../test/support/metadata-rig.ts'
 import { type Manual, manual, promisesSettled } from '../../../test/support/turns.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
+import { NO_CHANGE } from './metadata-command.ts'
 import { MetadataState } from './metadata-image.ts'
 import { ReadBarrier } from './read-barrier.ts'
 
@@ -41,4 +44,13 @@ test('an entry that arrives with the barrier is not absent', async () => {
   entry = 'orders'
   requests[0]!.resolve(true)
   expect(await isAbsent).toBe(false)
+})
+
+test('a controller whose disk is full serves barriers for as long as it leads', async () => {
+  const log = new MemoryMachineLog()
+  const node = await startedOn(log)
+  log.refuse('unavailable')
+  expect(await node.submit(NO_CHANGE)).not.toHaveProperty('refused')
+  log.confirmation = Promise.resolve(false)
+  expect(await node.submit(NO_CHANGE)).toHaveProperty('refused')
 })
