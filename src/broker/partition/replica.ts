@@ -364,9 +364,7 @@ export class Replica {
 
   /** Something about the group has changed. Whoever has lost the leadership tells those who wait. */
   #changed(): void {
-    const { commit, isLeading, leader } = this.consensus
-    // The next leader's commit index says nothing about the records that waiters appended: a reset may have discarded them.
-    if (this.#wasLeading && !isLeading && leader !== null) this.#stop(ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
+    const { commit, isLeading } = this.consensus
     this.#start.update()
     // A follower may hear that something is committed before it is written here.
     const committedEnd = Math.min(commit.offset, this.#log.writtenEndOffset)
