@@ -1,5 +1,5 @@
 import { readdirSync, renameSync, writeFileSync } from 'node:fs'
-import { setFlagsFromString } from 'node:v8'
+import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { isMainThread } from 'node:worker_threads'
 
@@ -11,7 +11,11 @@ if (path !== undefined && isMainThread) {
   process.on('SIGURG', () => {
     collectGarbage()
     collectGarbage()
-    const usage = { heapBytes: process.memoryUsage().heapUsed, descriptors: readdirSync('/dev/fd').length }
+    const { heapUsed } = process.memoryUsage()
+    // V8 keeps compiling for minutes, which would hide a small leak.
+    const code = getHeapCodeStatistics()
+    const heapBytes = heapUsed - code.code_and_metadata_size - code.bytecode_and_metadata_size
+    const usage = { heapBytes, descriptors: readdirSync('/dev/fd').length }
     writeFileSync(`${path}.tmp`, JSON.stringify(usage))
     renameSync(`${path}.tmp`, path)
   })

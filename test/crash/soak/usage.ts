@@ -13,7 +13,7 @@ import type { Violation } from '../violations.ts'
 /** The resources that a cluster uses after a number of leader changes. */
 interface Usage {
   readonly changes: number
-  /** Heap after garbage collection. The sum of all brokers does not depend on which of them leads. */
+  /** Heap after garbage collection, without compiled code. The sum of all brokers does not depend on which of them leads. */
   readonly heapBytes: number
   /** The sum of all brokers. */
   readonly descriptors: number
