@@ -19,6 +19,19 @@ describe('TailCache', () => {
     expect(run.find(21)).toBe(-1)
   })
 
+  it('removes the entries of deleted logs although it is never full', () => {
+    const cache = new TailCache(1e6)
+    const kept = cache.openRun()
+    fill(kept, 5)
+    for (let index = 0; index < 1000; index++) {
+      const run = cache.openRun()
+      fill(run, 5, 10)
+      run.clear()
+    }
+    expect(cache.entryCount).toBeLessThan(1100)
+    expect(kept.count).toBe(5)
+  })
+
   it('keeps to its budget, the oldest going first, whosever it is', () => {
     const cache = new TailCache(12_000)
     const first = cache.openRun()

@@ -5,6 +5,8 @@ import type { Segment } from './segment.ts'
 const COPIED_BYTES_MAX = 4096
 /** Bytes that an entry costs, also without its batch. */
 const ENTRY_BYTES = 128
+/** Dropped entries are removed when they outnumber the others by this many. */
+const DROPPED_ENTRIES_MIN = 1024
 
 /** A batch that was appended a moment ago. */
 interface CachedBatch {
@@ -26,6 +28,8 @@ export class TailCache {
   #usedBytes = 0
   #order: CachedBatch[] = []
   #head = 0
+  /** The entries in `#order` that are still charged. */
+  #chargedCount = 0
 
   constructor(capacityBytes: number) {
     this.#capacityBytes = capacityBytes
@@ -33,6 +37,11 @@ export class TailCache {
 
   get usedBytes(): number {
     return this.#usedBytes
+  }
+
+  /** The number of entries in memory, including dropped ones that have not been removed yet. */
+  get entryCount(): number {
+    return this.#order.length
   }
 
   /** Room for one log. */
@@ -43,6 +52,7 @@ export class TailCache {
   /** Admits a batch; for runs only. */
   admit(batch: CachedBatch): void {
     this.#order.push(batch)
+    this.#chargedCount++
     this.#usedBytes += batch.charge
     while (this.#usedBytes > this.#capacityBytes) this.#evictOldest()
   }
@@ -52,15 +62,16 @@ export class TailCache {
     this.#usedBytes -= batch.charge
     batch.charge = 0
     batch.bytes = null
+    this.#chargedCount--
+    // Dropped entries retain the segments of deleted partitions, and a cache that is not full never evicts them.
+    if (this.#order.length <= 2 * this.#chargedCount + DROPPED_ENTRIES_MIN) return
+    this.#order = this.#order.filter(({ charge }) => charge > 0)
+    this.#head = 0
   }
 
   #evictOldest(): void {
     const oldest = this.#order[this.#head++]!
     if (oldest.charge > 0) oldest.run.dropOldest(oldest)
-    if (this.#head > 1024 && this.#head * 2 > this.#order.length) {
-      this.#order = this.#order.slice(this.#head)
-      this.#head = 0
-    }
   }
 }
 
