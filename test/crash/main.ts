@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { findPythonWith } from '../support/clients.ts'
-import { buildChanged } from './changed-program.ts'
 import { runCounterRounds } from './counters/rounds.ts'
 import { runDrains } from './drained/rounds.ts'
 import { runDrill } from './drill/rounds.ts'
@@ -217,7 +216,7 @@ async function soak({ python, log = console.log }: CopyPlan): Promise<readonly V
       console.log('resource usage did not grow, and no acknowledged record was lost')
     return violations
   }
-  const violations = await runSoak({ ...plan, entry: await buildChanged(LEAKING) })
+  const violations = await runSoak({ ...plan, mutant: LEAKING })
   const isFound = violations.some(({ rule }) => rule === 'heap-grows')
   console.log(`${isFound ? 'found' : 'NOT FOUND'}: ${LEAKING.name}`)
   return isFound ? [] : [{ rule: 'not-found', detail: LEAKING.name }]

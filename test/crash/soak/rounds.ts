@@ -5,8 +5,8 @@ import { edit, type Mutant } from '../../faults/mutants.ts'
 import { BrokerCluster } from '../../support/broker-cluster.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { openCluster } from '../../support/open-cluster.ts'
-import { builtFile } from '../../support/package-root.ts'
 import { sleep } from '../../support/turns.ts'
+import { buildChanged } from '../changed-program.ts'
 import { ClusterLoad, within } from '../cluster-load.ts'
 import type { Violation } from '../violations.ts'
 import { SteadyLoad } from './steady-load.ts'
@@ -18,8 +18,8 @@ interface SoakPlan {
   readonly changes: number
   readonly python: string | null
   readonly log: (line: string) => void
-  /** The program that the brokers run. Default: this build. */
-  readonly entry?: string
+  /** A fault to build into the brokers. */
+  readonly mutant?: Mutant
 }
 
 /** A broker that keeps the state machine of every leadership in memory. The soak test must detect it. */
@@ -28,6 +28,12 @@ export const LEAKING: Mutant = {
   edits: [edit('src/broker/partition/machine-partition.js', 'unsubscribe();', ';')],
 }
 
+/** The cache of recent batches is bounded, but at its real size it takes many minutes to fill and would look like a leak. */
+const SMALL_CACHE = edit(
+  'src/broker/assembly/broker.js',
+  'TAIL_CACHE_BYTES = 16 * 1024 * 1024',
+  'TAIL_CACHE_BYTES = 128 * 1024',
+)
 const BROKERS = 3
 const METADATA_TOPIC = '__cluster_metadata'
 const SHORT_LIVED_TOPIC = 'soak-short-lived'
@@ -38,13 +44,15 @@ const SETTINGS = {
   'transaction.state.log.num.partitions': '3',
   'group.initial.rebalance.delay.ms': '0',
   'group.min.session.timeout.ms': '500',
+  'log.segment.delete.delay.ms': '1000',
   'auto.leader.rebalance.enable': 'false',
   'egress.allowed.networks': '127.0.0.0/8',
 }
 
 /** Moves every kind of leadership between three loaded brokers, and checks that their resource usage does not grow. */
 export async function runSoak(plan: SoakPlan): Promise<readonly Violation[]> {
-  const { directory, python, log, entry = builtFile('bin/millrace.cjs') } = plan
+  const { directory, python, log, mutant } = plan
+  const entry = await buildChanged({ name: 'soak', edits: [SMALL_CACHE, ...(mutant?.edits ?? [])] })
   const ports = await freePorts(3 * BROKERS)
   const hosts = Array.from({ length: BROKERS }, (_, index) => ({
     host: '127.0.0.1',
@@ -72,7 +80,9 @@ export async function runSoak(plan: SoakPlan): Promise<readonly Violation[]> {
     hosts.map(({ host, httpPort }) => `${host}:${httpPort}`),
   )
   try {
-    await Promise.all([records.start(), steady.start()])
+    // The admin client of kafkajs can throw if other topics are created while it lists them.
+    await records.start()
+    await steady.start()
     await steady.progress()
     const growth = await changeLeaders(plan, cluster, client, () => steady.progress())
     await steady.stop()

@@ -23,7 +23,7 @@ interface Usage {
   readonly marksAtOneOffset: number
 }
 
-/** Allows for compiled code and caches that are still warming up. */
+/** Allows for V8's type feedback, which is still warming up, and for one mark per term that has records. */
 const HEAP_GROWTH_BYTES_MAX = 12e6
 /** Allows for client connections that come and go. */
 const DESCRIPTOR_GROWTH_MAX = 40
