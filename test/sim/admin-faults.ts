@@ -1,10 +1,9 @@
-import { defaultCreateTopicsRequestTopic } from '../../src/protocol/generated/topics.ts'
 import { type ClusterClient, isUnanswered } from './cluster-client.ts'
 import type { Target } from './producers.ts'
 import type { World } from './world.ts'
 
 const TIMEOUT_MS = 10_000
-const TOPIC_PAUSE_MS = 8_000
+const RESTART_MS_MAX = 5_000
 /** About the time that a move of a small partition takes. */
 const MOVE_MS = 1_200
 
@@ -98,45 +97,36 @@ export function electPreferred(
   )
 }
 
-/** Deletes the older part of a partition, so that who was away finds that the log of its leader begins behind its own. */
+/**
+ * Deletes the older part of a partition. Half of the time, the leader fails as soon as it has acknowledged the
+ * request, before its next heartbeat.
+ */
 export function deleteRecords(world: World, admin: ClusterClient): void {
   const { topic, partition, history } = world.someTarget()
   const offset = Math.floor(history.endSeen * world.random())
+  const failsOver = world.random() < 0.5
   history.deletedBefore(offset)
-  void asked(
-    admin.callLeader(topic, partition, 'DeleteRecords', 2, {
+  const deleted = async (): Promise<unknown> => {
+    const address = await admin.leaderOf(topic, partition)
+    if (address === null) return null
+    admin.forget(topic)
+    const response = await admin.call(address, 'DeleteRecords', 2, {
       timeoutMs: TIMEOUT_MS,
       topics: [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }],
-    }),
-    world,
-  )
-}
-
-/** Makes a topic, deletes it and makes it again, under one name. */
-export async function makeAndDeleteTopics(world: World, isOver: () => boolean): Promise<void> {
-  const client = world.newClient('topics')
-  while (!isOver()) {
-    await client.process.sleep(TOPIC_PAUSE_MS * client.process.random())
-    const isMade = client.process.random() < 0.5
-    const errorCode = await (isMade ? made(client) : deleted(client)).catch(() => -1)
-    world.events.add('topics', `${isMade ? 'made' : 'deleted'}: ${errorCode}`)
+    })
+    if (response.topics[0]?.partitions[0]?.errorCode !== 0) return response
+    history.deletionAcknowledged(offset)
+    world.counted('a deletion of records is acknowledged')
+    const leader = world.hosts.find(({ hostName }) => hostName === address)
+    if (failsOver && world.isInjectingFaults && leader !== undefined) {
+      leader.cutPower()
+      admin.process.setTimer(world.random() * RESTART_MS_MAX, () => {
+        if (leader.state === 'down') leader.start()
+      })
+    }
+    return response
   }
-}
-
-async function made(client: ClusterClient): Promise<number> {
-  const topic = {
-    ...defaultCreateTopicsRequestTopic(),
-    name: 'other',
-    numPartitions: 2,
-    replicationFactor: -1,
-  }
-  const request = { timeoutMs: TIMEOUT_MS, validateOnly: false, topics: [topic] }
-  return (await client.callAny('CreateTopics', 5, request)).topics[0]!.errorCode
-}
-
-async function deleted(client: ClusterClient): Promise<number> {
-  const request = { timeoutMs: TIMEOUT_MS, topicNames: ['other'], topics: [] }
-  return (await client.callAny('DeleteTopics', 5, request)).responses[0]!.errorCode
+  void asked(deleted(), world)
 }
 
 async function asked(answer: Promise<unknown>, world: World): Promise<void> {

@@ -50,7 +50,7 @@ export function ambushReassignment(world: World): () => void {
 
 /** Takes a move back as its leader changes the voters, before the metadata know of that. Where no disk is spoilt it may be to a single replica. */
 export function callOffMove(world: World): () => void {
-  const { admin, habits } = world
+  const { admin, scenario } = world
   const target = world.someTarget()
   world.ambush = {
     moment: 'changes voters',
@@ -59,7 +59,7 @@ export function callOffMove(world: World): () => void {
       admin.process.setTimer(world.random() * KNOWN_MS_MAX, () => askForReplicas(world, admin, target, null))
     },
   }
-  reassign(world, admin, target, habits.disks === 'sound' ? 1 : 2)
+  reassign(world, admin, target, scenario.disks === 'none' ? 1 : 2)
   return NOTHING
 }
 

@@ -43,7 +43,10 @@ interface HostSetting {
   readonly network: MemoryNetwork
   readonly events: EventLog
   readonly random: () => number
-  readonly options: Readonly<Record<string, string>>
+  /** Returns the broker options that depend on the run and on the other brokers. */
+  readonly optionsOf: (host: BrokerHost) => Readonly<Record<string, string>>
+  /** Returns the machine that currently has a host name. */
+  readonly machineAt: (hostName: string) => string | undefined
   /** The system on the log that it hosts; null: none. */
   readonly hosts: HostedSystem | null
   readonly outside: Outside
@@ -57,8 +60,13 @@ interface HostSetting {
 export class BrokerHost {
   readonly name: string
   readonly #setting: HostSetting
-  /** Brokers that it asks to be taken into the cluster; null: it founds one. */
-  #joins: string | null
+  /** The host name that the broker advertises. Unlike `name`, which identifies the machine, it can change. */
+  hostName: string
+  readonly rack: string | null
+  /** Runs once before the next start, while no process uses the disk. */
+  beforeStart: (() => Promise<void>) | null = null
+  /** Whether the operator replaces the disk if the next start fails. */
+  replacesDiskIfStartFails = false
   /** The number under which it was there before its disk was lost. */
   #lostId: number | null = null
   /** Its number in the cluster, once it was in one. */
@@ -81,15 +89,21 @@ export class BrokerHost {
   #askedMs = 0
   #askedCount = 0
 
-  constructor(name: string, joins: string | null, setting: HostSetting) {
+  constructor(name: string, rack: string | null, setting: HostSetting) {
     this.name = name
-    this.#joins = joins
+    this.hostName = `${name}-0`
+    this.rack = rack
     this.#setting = setting
     this.process = this.#newProcess()
   }
 
   get address(): string {
-    return `${this.name}:${PEER_PORT}`
+    return `${this.hostName}:${PEER_PORT}`
+  }
+
+  /** Whether the broker has joined the cluster with its current disk. */
+  get isMember(): boolean {
+    return this.nodeId !== null && !this.#isReturning
   }
 
   #newProcess(): SimulatedProcess {
@@ -102,7 +116,6 @@ export class BrokerHost {
 
   /** Starts a broker on what the disk holds. */
   start(): void {
-    const { events, network, options, hosts } = this.#setting
     this.state = 'starting'
     this.limiter = rateLimiter.another()
     this.counters = counters.another()
@@ -110,7 +123,15 @@ export class BrokerHost {
     this.schedules = scheduler.another()
     this.webhooks = webhooks.another()
     this.process = this.#newProcess()
-    network.powerOn(this.name)
+    this.#setting.network.powerOn(this.name)
+    const { process, beforeStart } = this
+    this.beforeStart = null
+    if (beforeStart === null) this.#launch()
+    else beforeStart().then(() => process.isAlive && this.#launch(), this.#setting.failed)
+  }
+
+  #launch(): void {
+    const { events, optionsOf, hosts } = this.#setting
     const { process, disk } = this
     disk.delay = ({ kind, path }) => {
       if (kind === 'sync' || kind === 'sync-directory')
@@ -123,11 +144,11 @@ export class BrokerHost {
     Broker.start({
       options: BrokerOptions.from({
         'log.dirs': '/data',
-        listeners: `PLAINTEXT://${this.name}:${CLIENT_PORT}`,
+        listeners: `PLAINTEXT://${this.hostName}:${CLIENT_PORT}`,
         'peer.listener': this.address,
-        ...(this.#joins === null ? {} : { 'peer.join': this.#joins }),
+        ...(this.rack === null ? {} : { 'broker.rack': this.rack }),
         ...(this.#lostId === null ? {} : { 'node.id': `${this.#lostId}` }),
-        ...options,
+        ...optionsOf(this),
       }),
       environment: this.guest,
       logger: events.loggerOf(this.name),
@@ -157,6 +178,7 @@ export class BrokerHost {
         this.state = 'running'
         this.nodeId = broker.nodeId
         this.#isReturning = false
+        this.replacesDiskIfStartFails = false
         events.add(this.name, 'runs')
         broker.onFailure(() => process.setTimer(0, () => this.kill()))
       },
@@ -165,6 +187,7 @@ export class BrokerHost {
         if (error instanceof AssertionError || error instanceof TypeError) this.#setting.failed(error)
         events.add(this.name, `does not start: ${(error as Error).message}`)
         this.kill()
+        if (this.replacesDiskIfStartFails) this.loseDisk()
         if (this.#isReturning) this.#startLater()
       },
     )
@@ -206,7 +229,10 @@ export class BrokerHost {
     const never = new Promise<never>(() => {})
     return {
       listen: (host, port, onWire) => (process.isAlive ? network.listen(host, port, onWire) : never),
-      connect: (host, port, timeoutMs) => (process.isAlive ? network.connect(host, port, timeoutMs) : never),
+      connect: (host, port, timeoutMs) =>
+        process.isAlive
+          ? network.connect(this.#setting.machineAt(host) ?? 'nowhere', port, timeoutMs)
+          : never,
     }
   }
 
@@ -245,11 +271,11 @@ export class BrokerHost {
   }
 
   /** Its disk is gone, and there is an empty one. Until the others have missed it they do not take it back. */
-  loseDisk(others: string): void {
+  loseDisk(): void {
     this.#setting.events.add(this.name, 'has lost its disk')
     if (this.state !== 'down') this.kill()
     this.disk = new MemoryFileSystem()
-    this.#joins = others
+    this.replacesDiskIfStartFails = false
     this.#lostId = this.nodeId
     this.#isReturning = true
   }

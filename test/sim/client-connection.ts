@@ -10,7 +10,8 @@ import {
 } from '../../src/protocol/api.ts'
 import { FrameSplitter } from '../../src/protocol/frame-splitter.ts'
 
-const TARGET_BYTES = 64 * 1024
+/** All connections read into this buffer, because `filled` copies the bytes out at once. */
+const TARGET = Buffer.allocUnsafeSlow(64 * 1024)
 const CONNECT_MS_MAX = 2_000
 
 /** The failure of a request without an answer: what it asked for may have happened, or may still happen. */
@@ -27,7 +28,6 @@ export class ClientConnection implements WireReader {
   readonly #wire: Wire
   readonly #environment: Environment
   readonly #splitter = new FrameSplitter()
-  readonly #target = Buffer.allocUnsafeSlow(TARGET_BYTES)
   readonly #pending: Pending[] = []
   #correlationId = 0
   isClosed = false
@@ -76,11 +76,11 @@ export class ClientConnection implements WireReader {
   }
 
   target(): Buffer {
-    return this.#target
+    return TARGET
   }
 
   filled(count: number): void {
-    this.#splitter.push(Buffer.from(this.#target.subarray(0, count)))
+    this.#splitter.push(Buffer.from(TARGET.subarray(0, count)))
     for (;;) {
       const step = this.#splitter.next()
       if (step.kind === 'need-lease') this.#splitter.grant()

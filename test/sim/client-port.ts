@@ -7,7 +7,8 @@ import { Exchange, type ExchangeOwner } from '../../src/broker/net/exchange.ts'
 import type { ConnectionInfo } from '../../src/broker/net/handler.ts'
 import { FrameSplitter } from '../../src/protocol/frame-splitter.ts'
 
-const TARGET_BYTES = 64 * 1024
+/** All connections read into this buffer, because `filled` copies the bytes out at once. */
+const TARGET = Buffer.allocUnsafeSlow(64 * 1024)
 /** The byte that a frame is filled with when its request has given it back: who still reads it finds no records. */
 const POISON = 0xee
 
@@ -48,7 +49,6 @@ class ServedConnection implements ExchangeOwner, WireReader {
   readonly #dispatcher: Dispatcher
   readonly #onClosed: () => void
   readonly #splitter = new FrameSplitter()
-  readonly #target = Buffer.allocUnsafeSlow(TARGET_BYTES)
   readonly #frames: Buffer[] = []
   readonly #exchanges: Exchange[] = []
   #isPipelining = false
@@ -73,11 +73,11 @@ class ServedConnection implements ExchangeOwner, WireReader {
   }
 
   target(): Buffer {
-    return this.#target
+    return TARGET
   }
 
   filled(count: number): void {
-    this.#splitter.push(Buffer.from(this.#target.subarray(0, count)))
+    this.#splitter.push(Buffer.from(TARGET.subarray(0, count)))
     for (;;) {
       const step = this.#splitter.next()
       if (step.kind === 'need-lease') this.#splitter.grant()

@@ -10,6 +10,9 @@ const STILL_MS = 0.001
 /** The wall clock at the beginning of each world. */
 const WALL_START_MS = 1_700_000_000_000
 
+/** Queues a microtask more cheaply than queueMicrotask, which creates an async resource each time. */
+const RESOLVED = Promise.resolve()
+
 /** A timer in the heap. Without a callback it was cancelled. */
 class SimulatedTimer implements Timer {
   dueMs: number
@@ -60,8 +63,9 @@ export class SimulatedClock {
       const next = (): void => {
         // A tick comes only when no promise has anything left to do.
         if (++steps % STEPS_WITHOUT_TURN === 0) setImmediate(step)
-        else queueMicrotask(() => process.nextTick(step))
+        else void RESOLVED.then(tick)
       }
+      const tick = (): void => process.nextTick(step)
       const step = (): void => {
         try {
           if (isOver() || !this.#fire(endMs)) resolve()

@@ -1,4 +1,5 @@
 import type { Network } from '../../src/base/network.ts'
+import type { Uuid } from '../../src/base/uuid.ts'
 import type { ApiName, IncomingResponseOf, OutgoingRequestOf } from '../../src/protocol/api.ts'
 import { ERROR_CODES } from '../../src/protocol/error-codes.ts'
 import { ClientConnection, UnansweredError } from './client-connection.ts'
@@ -16,6 +17,13 @@ export interface ToldLeader {
   readonly partition: number
   readonly leaderId: number
   readonly leaderEpoch: number
+}
+
+/** A partition. If `topicId` is set, produce and fetch requests name the topic by its ID. */
+export interface PartitionAddress {
+  readonly topic: string
+  readonly topicId?: Uuid
+  readonly partition: number
 }
 
 interface Leaders {
@@ -66,8 +74,12 @@ export class ClusterClient {
     request: OutgoingRequestOf<Name>,
     timeoutMs = REQUEST_MS_MAX,
   ): Promise<IncomingResponseOf<Name>> {
-    const host = this.hosts[Math.floor(this.process.random() * this.hosts.length)]!
-    return this.call(host, name, version, request, timeoutMs)
+    return this.call(this.anyHost(), name, version, request, timeoutMs)
+  }
+
+  /** A random bootstrap broker. */
+  anyHost(): string {
+    return this.hosts[Math.floor(this.process.random() * this.hosts.length)]!
   }
 
   /** Asks the leader of a partition. null: there is none, as far as is known. @throws UnansweredError */
@@ -78,7 +90,7 @@ export class ClusterClient {
     version: number,
     request: OutgoingRequestOf<Name>,
   ): Promise<IncomingResponseOf<Name> | null> {
-    const host = await this.#leaderOf(topic, partition)
+    const host = await this.leaderOf(topic, partition)
     if (host === null) return null
     try {
       return await this.call(host, name, version, request)
@@ -134,7 +146,8 @@ export class ClusterClient {
     return host
   }
 
-  async #leaderOf(topic: string, partition: number): Promise<string | null> {
+  /** The host of a partition's leader, or null if there is none. @throws UnansweredError */
+  async leaderOf(topic: string, partition: number): Promise<string | null> {
     let known = this.#topics.get(topic)
     if (known === undefined || this.process.monotonicMs() - known.atMs > METADATA_MS_MAX) {
       known = await this.#ask(topic)
@@ -183,6 +196,12 @@ const ELSEWHERE: ReadonlySet<number> = new Set([
   ERROR_CODES.COORDINATOR_NOT_AVAILABLE,
   ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS,
 ])
+
+/** A rejection handler that turns a missing response into null. */
+export function nullIfUnanswered(error: unknown): null {
+  if (isUnanswered(error)) return null
+  throw error
+}
 
 /** Whether a request failed for want of an answer; everything else is a fault of the model. */
 export function isUnanswered(error: unknown): boolean {

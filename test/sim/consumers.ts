@@ -4,9 +4,13 @@ import {
   defaultFetchRequest,
   defaultFetchRequestTopicPartition,
 } from '../../src/protocol/generated/produce-fetch.ts'
-import { type ClusterClient, isUnanswered } from './cluster-client.ts'
-import { fetchedRecords } from './fetched-records.ts'
-import type { ReadRecord } from './partition-history.ts'
+import {
+  type ClusterClient,
+  isUnanswered,
+  nullIfUnanswered,
+  type PartitionAddress,
+} from './cluster-client.ts'
+import { type FetchedRecord, fetchedRecords } from './fetched-records.ts'
 import type { Target } from './producers.ts'
 
 const WAIT_MS = 500
@@ -21,7 +25,7 @@ export const COMMITTED = 1
 /** One answer to a reader. */
 interface Piece {
   readonly errorCode: number
-  readonly records: readonly ReadRecord[]
+  readonly records: readonly FetchedRecord[]
   readonly nextOffset: number
 }
 
@@ -45,50 +49,61 @@ export async function consume(client: ClusterClient, target: Target, isOver: () 
   }
 }
 
-/** Asks for the end of a partition, again and again. */
+/** Polls the end and the start of a partition. Neither may move backwards. */
 export async function watchEnd(client: ClusterClient, target: Target, isOver: () => boolean): Promise<void> {
+  const { topic, partition, history } = target
   while (!isOver()) {
     await client.process.sleep(4_000 * client.process.random())
-    const seenBefore = target.history.endSeen
-    const end = await offsetOf(client, target, LATEST)
-    if (end !== null) target.history.ended(end, seenBefore)
+    const { endSeen, deletionAcknowledgedAt } = history
+    const host = await client.leaderOf(topic, partition).catch(nullIfUnanswered)
+    const end = host === null ? null : await offsetOf(client, target, LATEST, host)
+    if (end === null) continue
+    history.ended(end, endSeen)
+    // The broker confirmed its leadership for the first request, so it is not a stale leader.
+    const start = history.startOffset === 0 ? null : await offsetOf(client, target, EARLIEST, host)
+    if (start !== null) history.started(start, deletionAcknowledgedAt)
   }
 }
 
 /** All records of a partition and its end. null: it cannot be read now. */
 export async function readWhole(
   client: ClusterClient,
-  target: Target,
+  target: PartitionAddress,
   isolationLevel: number,
-): Promise<{ readonly records: readonly ReadRecord[]; readonly endOffset: number } | null> {
+): Promise<{ readonly records: readonly FetchedRecord[]; readonly endOffset: number } | null> {
   const endOffset = await offsetOf(client, target, LATEST)
   let position = await offsetOf(client, target, EARLIEST)
   if (endOffset === null || position === null) return null
-  const records: ReadRecord[] = []
+  const records: FetchedRecord[] = []
   while (position < endOffset) {
     const piece = await fetched(client, target, position, isolationLevel, 0)
-    if (piece?.errorCode !== 0 || piece.nextOffset === position) return null
+    if (piece?.errorCode !== 0 || piece.nextOffset === position) {
+      client.forget(target.topic)
+      return null
+    }
     records.push(...piece.records)
     position = piece.nextOffset
   }
   return { records, endOffset }
 }
 
-/** The offset that ListOffsets finds at a time or place; null: it is not to be had now. */
+/** The offset that ListOffsets returns from `host`, or from the leader. Returns null if the request fails. */
 async function offsetOf(
   client: ClusterClient,
-  { topic, partition }: Target,
+  { topic, partition }: PartitionAddress,
   timestamp: number,
+  host: string | null = null,
 ): Promise<number | null> {
+  const request = {
+    replicaId: -1,
+    isolationLevel: UNCOMMITTED,
+    timeoutMs: 0,
+    topics: [{ name: topic, partitions: [{ partitionIndex: partition, currentLeaderEpoch: -1, timestamp }] }],
+  }
   try {
-    const answer = await client.callLeader(topic, partition, 'ListOffsets', 7, {
-      replicaId: -1,
-      isolationLevel: UNCOMMITTED,
-      timeoutMs: 0,
-      topics: [
-        { name: topic, partitions: [{ partitionIndex: partition, currentLeaderEpoch: -1, timestamp }] },
-      ],
-    })
+    const answer = await (host === null
+      ? client.callLeader(topic, partition, 'ListOffsets', 7, request)
+      : client.call(host, 'ListOffsets', 7, request))
     const found = answer?.topics[0]?.partitions[0]
     if (found?.errorCode === 0) return found.offset
   } catch (error) {
@@ -100,7 +115,7 @@ async function offsetOf(
 
 async function fetched(
   client: ClusterClient,
-  { topic, partition }: Target,
+  { topic, topicId = ZERO_UUID, partition }: PartitionAddress,
   fetchOffset: number,
   isolationLevel: number,
   maxWaitMs: number,
@@ -112,10 +127,10 @@ async function fetched(
       fetchOffset,
       partitionMaxBytes: FETCH_BYTES,
     }
-    const answer = await client.callLeader(topic, partition, 'Fetch', 12, {
+    const answer = await client.callLeader(topic, partition, 'Fetch', topicId === ZERO_UUID ? 12 : 13, {
       ...defaultFetchRequest(),
       ...{ maxWaitMs, minBytes: 1, maxBytes: FETCH_BYTES, isolationLevel },
-      topics: [{ topic, topicId: ZERO_UUID, partitions: [asked] }],
+      topics: [{ topic, topicId, partitions: [asked] }],
     })
     const found = answer?.responses[0]?.partitions[0]
     if (found === undefined) return null

@@ -1,4 +1,3 @@
-import type { Uuid } from '../../src/base/uuid.ts'
 import { uuidToString } from '../../src/base/uuid.ts'
 import { Consensus } from '../../src/broker/partition/consensus.ts'
 import { Replica } from '../../src/broker/partition/replica.ts'
@@ -67,6 +66,7 @@ interface TakenCut {
 export class CutWatch {
   readonly #world: World
   readonly #partitions = new Map<string, PartitionTimes>()
+  readonly #timesByReplica = new WeakMap<Consensus, PartitionTimes>()
   readonly #taken: TakenCut[] = []
   readonly #undo: () => void
   #writers: readonly ClusterClient[] = []
@@ -97,13 +97,13 @@ export class CutWatch {
     this.#undo()
   }
 
-  #timesOf({ topicId, partition }: { readonly topicId: Uuid; readonly partition: number }): PartitionTimes {
-    const key = keyOf(uuidToString(topicId), partition)
-    let times = this.#partitions.get(key)
-    if (times === undefined) {
-      times = new PartitionTimes()
-      this.#partitions.set(key, times)
-    }
+  #timesOf(replica: Consensus): PartitionTimes {
+    let times = this.#timesByReplica.get(replica)
+    if (times !== undefined) return times
+    const key = keyOf(uuidToString(replica.topicId), replica.partition)
+    times = this.#partitions.get(key) ?? new PartitionTimes()
+    this.#partitions.set(key, times)
+    this.#timesByReplica.set(replica, times)
     return times
   }
 

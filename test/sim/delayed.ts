@@ -1,9 +1,6 @@
-import { errorName } from '../../src/protocol/error-codes.ts'
-import { encodeBatch } from '../../src/protocol/records.ts'
 import type { ClusterClient } from './cluster-client.ts'
 import { COMMITTED, readWhole } from './consumers.ts'
-import { PartitionHistory } from './partition-history.ts'
-import { initialised, isRetriable, sent } from './producers.ts'
+import { IdempotentWriter } from './producers.ts'
 import { Violation } from './violation.ts'
 import { PARTITIONS, type World } from './world.ts'
 
@@ -48,7 +45,7 @@ export class DelayedClients {
   ): Promise<void> {
     const { process } = client
     await topics
-    const producerId = await initialised(client)
+    const writer = new IdempotentWriter(client)
     for (let sequence = 0; !isOver(); ) {
       await process.sleep(this.#world.habits.pauseMs * process.random())
       const count = 1 + Math.floor(process.random() * RECORDS_MAX)
@@ -59,29 +56,15 @@ export class DelayedClients {
         const headers = [{ key: 'deliver-after', value: Buffer.from(after) }]
         return { timestamp, key: null, value: Buffer.from(value), headers }
       })
-      const batch = encodeBatch({ records, producerId, producerEpoch: 0, baseSequence: sequence })
-      await this.#acknowledged(client, partition, batch)
+      await writer.write({ topic: ROOM, partition }, records)
       this.#written[partition]!.push(...values)
       sequence += count
-    }
-  }
-
-  async #acknowledged(client: ClusterClient, partition: number, batch: Buffer): Promise<void> {
-    for (;;) {
-      const answer = await sent(client, ROOM, partition, batch, -1)
-      if (answer?.errorCode === 0) return
-      if (answer !== null && !isRetriable(answer.errorCode))
-        throw new Violation(`delayed: a record is refused with ${errorName(answer.errorCode)}`)
-      client.forget(ROOM)
-      await client.pause()
     }
   }
 
   /** Waits until all is delivered, and looks whether anything is there twice. @throws Violation */
   async finish(): Promise<void> {
     await Promise.all(this.#lives)
-    // With a clock that is behind a broker would wait for it.
-    for (const { process } of this.#world.hosts) process.wallAheadMs = 0
     const client = this.#world.newClient('receiver')
     for (const [partition, written] of this.#written.entries())
       while ((await this.#delivered(client, partition)).length < written.length)
@@ -99,7 +82,7 @@ export class DelayedClients {
   }
 
   async #delivered(client: ClusterClient, partition: number): Promise<readonly string[]> {
-    const target = { topic: TARGET, partition, history: new PartitionHistory(TARGET) }
+    const target = { topic: TARGET, partition }
     for (;;) {
       const found = await readWhole(client, target, COMMITTED)
       if (found !== null) return found.records.map(({ value }) => value)

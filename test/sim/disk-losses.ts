@@ -1,6 +1,8 @@
 import { BATCH_HEADER_BYTES, batchBytes } from '../../src/protocol/record-batch.ts'
 import type { BrokerHost } from './broker-host.ts'
-import { type ClusterClient, isUnanswered } from './cluster-client.ts'
+import type { ClusterClient } from './cluster-client.ts'
+import { metadataOf, quorumOf } from './cluster-state.ts'
+import { damageJournal } from './file-damage.ts'
 import type { World } from './world.ts'
 
 /** The first byte of a batch that its checksum covers. */
@@ -64,35 +66,26 @@ async function someBatch(world: World, among: 'sealed' | 'last'): Promise<FoundB
 
 /**
  * Takes a disk away, once in a world, and only where everything has three copies: what is acknowledged is on most of them. Its broker
- * comes back under its number with an empty one.
+ * comes back under its number with an empty one. Sometimes only the journal is damaged, and the disk is replaced if the broker then fails to start.
  */
 export async function loseDisk(world: World, admin: ClusterClient): Promise<void> {
-  if (world.hasLostDisk || !(await isSpread(admin)) || world.hasLostDisk) return
+  if (world.hasLostDisk || !(await isSpread(admin)) || world.hasLostDisk || !world.isInjectingFaults) return
   const candidates = world.hosts.filter(({ nodeId }) => nodeId !== null)
   const host = candidates[Math.floor(world.random() * candidates.length)]!
   world.hasLostDisk = true
-  world.counted('a disk is lost')
-  const others = world.hosts.filter((other) => other !== host)
-  host.loseDisk(others.map(({ address }: BrokerHost) => address).join(','))
+  if (world.random() < 0.5) {
+    world.counted('a disk is lost')
+    host.loseDisk()
+  } else {
+    host.kill()
+    host.beforeStart = () => damageJournal(world, host)
+    host.replacesDiskIfStartFails = true
+  }
   host.start()
 }
 
 async function isSpread(admin: ClusterClient): Promise<boolean> {
-  try {
-    const { topics } = await admin.callAny('Metadata', 8, {
-      topics: null,
-      allowAutoTopicCreation: false,
-      includeClusterAuthorizedOperations: false,
-      includeTopicAuthorizedOperations: false,
-    })
-    const partitions = topics.flatMap((topic) => topic.partitions)
-    if (topics.length === 0 || partitions.some(({ isrNodes }) => isrNodes.length < COPIES_MIN)) return false
-    const metadata = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
-    const quorum = await admin.callAny('DescribeQuorum', 2, { topics: metadata })
-    const { currentVoters = [] } = quorum.topics[0]?.partitions[0] ?? {}
-    return currentVoters.length >= COPIES_MIN
-  } catch (error) {
-    if (isUnanswered(error)) return false
-    throw error
-  }
+  const partitions = (await metadataOf(admin))?.topics.flatMap((topic) => topic.partitions) ?? []
+  if (partitions.length === 0 || partitions.some(({ isrNodes }) => isrNodes.length < COPIES_MIN)) return false
+  return ((await quorumOf(admin))?.voterIds.length ?? 0) >= COPIES_MIN
 }

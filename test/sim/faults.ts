@@ -3,16 +3,23 @@ import { ambushLeaders, ambushReassignment, callOffMove, handOverInVain, pathsOf
 import type { BrokerHost } from './broker-host.ts'
 import type { ClusterClient } from './cluster-client.ts'
 import { flipBit, loseBatch, loseDisk } from './disk-losses.ts'
+import { damageDerivedFiles, damageRecords } from './file-damage.ts'
 import type { World } from './world.ts'
 
 /** A kind of fault: what happens, and what is done `ms` later to undo it. */
 interface Fault {
   readonly name: string
   readonly weight: number
+  /** Whether the fault can occur in this run. Default: always. */
+  readonly isPossible?: (world: World) => boolean
   readonly begin: (world: World) => () => void
 }
 
 const AWAY_MS_MAX = 5_000
+/** Longer than the default retention of records, committed offsets and producer IDs. */
+const CLOCK_ERROR_MS = 30 * 86_400_000
+/** The probability that a run includes a given kind of fault. */
+const KIND_CHANCE = 0.5
 
 const NOTHING = (): void => {}
 
@@ -52,20 +59,49 @@ const FAULTS: readonly Fault[] = [
   { name: 'a move that is called off', weight: 3, begin: callOffMove },
   { name: 'there and back', weight: 2, begin: (world) => asked(world, moveThereAndBack) },
   { name: 'handing over in vain', weight: 2, begin: handOverInVain },
-  { name: 'a disk that is lost or rots', weight: 5, begin: spoilDisk },
-  { name: 'deletion of records', weight: 3, begin: (world) => asked(world, deleteRecords) },
+  {
+    name: 'a disk that is lost or rots',
+    weight: 7,
+    isPossible: ({ scenario }) => scenario.disks !== 'none',
+    begin: spoilDisk,
+  },
+  {
+    name: 'damaged records',
+    weight: 8,
+    isPossible: ({ scenario }) => scenario.disks === 'damage',
+    begin: damageRecords,
+  },
+  { name: 'damaged derived files', weight: 8, begin: damageDerivedFiles },
+  { name: 'changed addresses', weight: 4, begin: changeAddresses },
+  {
+    name: 'wrong clock at start',
+    weight: 8,
+    // The checkers of the services tolerate a clock error of one hour at most.
+    isPossible: ({ scenario }) => scenario.brokers >= 3 && scenario.hosts === null,
+    begin: startWithWrongClock,
+  },
+  { name: 'deletion of records', weight: 4, begin: (world) => asked(world, deleteRecords) },
 ]
 
-/** Begins one of the faults whose name has `only`, by chance. Returns how it is undone. */
-export function someFault(world: World, only = ''): { readonly name: string; readonly undo: () => void } {
-  const faults = FAULTS.filter(({ name }) => name.includes(only))
+/** Draws the kinds of fault for one run: those that the scenario names, or a random subset. */
+export function drawFaults(world: World): readonly Fault[] {
+  const { only } = world.scenario
+  const possible = FAULTS.filter(({ isPossible }) => isPossible?.(world) ?? true)
+  const drawn = possible.filter(({ name }) =>
+    only.length === 0 ? world.random() < KIND_CHANCE : only.some((text) => name.includes(text)),
+  )
+  return drawn.length > 0 ? drawn : possible
+}
+
+/** Injects one of `faults`, chosen by weight. Returns the function that ends it. */
+export function injectFault(world: World, faults: readonly Fault[]): () => void {
   let choice = world.random() * faults.reduce((sum, { weight }) => sum + weight, 0)
   const { name, begin } = faults.find(({ weight }) => {
     choice -= weight
     return choice < 0
   })!
   world.events.add('fault', name)
-  return { name, undo: begin(world) }
+  return begin(world)
 }
 
 function downFor(hosts: readonly BrokerHost[], end: (host: BrokerHost) => void): () => void {
@@ -138,7 +174,8 @@ function cutTwo(world: World): () => void {
   return cut(world, pathsOf(one!, [other]))
 }
 
-function cut(world: World, paths: readonly string[][]): () => void {
+/** Drops all traffic on the given `[from, to]` paths. Returns the function that restores them. */
+export function cut(world: World, paths: readonly string[][]): () => void {
   for (const [from, to] of paths) {
     world.events.add(from!, `does not reach ${to}`)
     world.network.cut(from!, to!)
@@ -181,8 +218,8 @@ function slowDisk(world: World): () => void {
 }
 
 function spoilDisk(world: World): () => void {
-  const { disks } = world.habits
-  if (disks === 'rot' && world.random() < 0.5) {
+  const { disks } = world.scenario
+  if (disks === 'damage' && world.random() < 0.5) {
     const host = world.hosts[world.habits.rottenDisk]!
     const start = downFor([host], () => host.cutPower())
     world.begin(loseBatch(world))
@@ -198,14 +235,45 @@ function spoilDisk(world: World): () => void {
       start()
     }
   }
-  if (disks === 'rot') world.begin(flipBit(world))
-  if (disks === 'are lost') world.begin(loseDisk(world, world.admin))
+  if (disks === 'damage') world.begin(flipBit(world))
+  if (disks === 'loss') world.begin(loseDisk(world, world.admin))
   return NOTHING
 }
 
+/** Restarts one broker or all of them at new addresses. Sometimes they get each other's old addresses. */
+function changeAddresses(world: World): () => void {
+  if (world.hosts.some(({ state, isMember }) => state !== 'down' && !isMember)) return NOTHING
+  const hosts = (world.random() < 0.6 ? world.hosts : world.someHosts(1)).filter(({ isMember }) => isMember)
+  const restart = downFor(hosts, (host) => host.kill())
+  const oldNames = hosts.map(({ hostName }) => hostName)
+  const isRotation = hosts.length > 1 && world.random() < 0.25
+  world.addressChanges++
+  for (const [index, host] of hosts.entries()) {
+    host.hostName = isRotation
+      ? oldNames[(index + 1) % hosts.length]!
+      : `${host.name}-${world.addressChanges}`
+    world.events.add(host.name, `has the address ${host.hostName}`)
+  }
+  world.counted('brokers change their addresses')
+  return restart
+}
+
+/** Restarts a broker with a clock that is a month off. It is always the same broker, so it is in the minority. */
+function startWithWrongClock(world: World): () => void {
+  const host = world.hosts[world.habits.wrongClock]!
+  const restart = downFor([host], () => host.kill())
+  host.process.wallAheadMs = world.random() < 0.8 ? CLOCK_ERROR_MS : -CLOCK_ERROR_MS
+  world.hasClockJumped = true
+  world.events.add(host.name, `has a clock error of ${host.process.wallAheadMs} ms`)
+  world.counted('a broker starts with a wrong clock')
+  return restart
+}
+
+/** Steps the clock of one broker, or of all. A cluster ignores the clock of a minority. */
 function jumpClock(world: World): () => void {
-  const [host] = world.someHosts(1)
-  host!.process.wallAheadMs = (world.random() * 2 - 1) * 3_600_000
+  const aheadMs = (world.random() * 2 - 1) * 3_600_000
+  for (const { process } of world.random() < 0.5 ? world.hosts : world.someHosts(1))
+    process.wallAheadMs = aheadMs
   world.hasClockJumped = true
   return NOTHING
 }

@@ -16,9 +16,15 @@ interface Aborted {
   readonly firstOffset: number
 }
 
+/** A record with its key. Keys and values are decoded as Latin-1, which preserves binary data. */
+export interface FetchedRecord extends ReadRecord {
+  readonly key: string | null
+  readonly isTombstone: boolean
+}
+
 /** The whole batches of a fetched piece of a log. */
 interface FetchedRecords {
-  readonly records: readonly ReadRecord[]
+  readonly records: readonly FetchedRecord[]
   /** The offset behind the last whole batch. */
   readonly nextOffset: number
 }
@@ -29,7 +35,7 @@ export function fetchedRecords(
   from: number,
   abortedTransactions: readonly Aborted[] = [],
 ): FetchedRecords {
-  const records: ReadRecord[] = []
+  const records: FetchedRecord[] = []
   const aborted = [...abortedTransactions].sort((one, other) => one.firstOffset - other.firstOffset)
   const aborting = new Set<number>()
   let nextOffset = from
@@ -44,10 +50,17 @@ export function fetchedRecords(
     nextOffset = Math.max(nextOffset, batchNextOffset(bytes, at))
     if (batchIsControl(bytes, at)) aborting.delete(producerId)
     else if (!batchIsTransactional(bytes, at) || !aborting.has(producerId))
-      for (const { offset, value, headers } of decodeRecords(bytes, at)) {
+      for (const { offset, key, value, headers } of decodeRecords(bytes, at)) {
         // The records of a schedule have no value, and are known by their runs.
-        const told = value ?? headers.find(({ key }) => key === 'run-id')!.value
-        if (offset >= from) records.push({ offset, value: String(told) })
+        const text =
+          (value ?? headers.find((header) => header.key === 'run-id')?.value)?.toString('latin1') ?? ''
+        if (offset >= from)
+          records.push({
+            offset,
+            key: key?.toString('latin1') ?? null,
+            value: text,
+            isTombstone: value === null,
+          })
       }
   }
   return { records, nextOffset }

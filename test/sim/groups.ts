@@ -1,5 +1,5 @@
 import type { IncomingResponseOf, OutgoingRequestOf } from '../../src/protocol/api.ts'
-import { type ClusterClient, isUnanswered } from './cluster-client.ts'
+import { type ClusterClient, nullIfUnanswered } from './cluster-client.ts'
 import { Violation } from './violation.ts'
 
 const STRANGER_PAUSE_MS_MAX = 1_000
@@ -34,7 +34,9 @@ export async function commitOffsets(
     while (!isOver()) {
       await stranger.process.sleep(STRANGER_PAUSE_MS_MAX * stranger.process.random())
       const expected = { committed, late: new Set(late) }
-      const answer = await stranger.call(host, 'OffsetFetch', 7, fetchOf(topic, groupId)).catch(unlessFault)
+      const answer = await stranger
+        .call(host, 'OffsetFetch', 7, fetchOf(topic, groupId))
+        .catch(nullIfUnanswered)
       judge(offsetIn(answer).offset, expected)
     }
   }
@@ -53,8 +55,8 @@ export async function commitOffsets(
   await Promise.all([commit(), ...stranger.hosts.map(askOver)])
 }
 
-/** null: the commit was sent, and not answered. */
-async function isCommitted(
+/** Commits an offset for partition 0 once. Returns null if the request was sent and got no response. */
+export async function isCommitted(
   client: ClusterClient,
   topic: string,
   groupId: string,
@@ -66,21 +68,22 @@ async function isCommitted(
       ...{ groupId, generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null, retentionTimeMs: -1 },
       topics: [{ name: topic, topicId: '' as never, partitions: [partition] }],
     })
-    .catch((error) => unlessFault(error) ?? ('unanswered' as const))
+    .catch((error) => nullIfUnanswered(error) ?? ('unanswered' as const))
   if (answer === 'unanswered') return null
   const errorCode = answer?.topics[0]?.partitions[0]?.errorCode ?? -1
   client.isElsewhere(groupId, errorCode)
   return errorCode === 0
 }
 
-async function committedOffset(
+/** Fetches the committed offset of partition 0 once. Returns -1 if there is none, and null on an error. */
+export async function committedOffset(
   client: ClusterClient,
   topic: string,
   groupId: string,
 ): Promise<number | null> {
   const answer = await client
     .callCoordinator(groupId, 0, 'OffsetFetch', 7, fetchOf(topic, groupId))
-    .catch(unlessFault)
+    .catch(nullIfUnanswered)
   const { errorCode, offset } = offsetIn(answer)
   client.isElsewhere(groupId, errorCode)
   return offset
@@ -97,9 +100,4 @@ function offsetIn(answer: IncomingResponseOf<'OffsetFetch'> | null): {
   const partition = answer?.topics[0]?.partitions[0]
   const errorCode = answer?.errorCode || (partition?.errorCode ?? -1)
   return { errorCode, offset: errorCode === 0 ? partition!.committedOffset : null }
-}
-
-function unlessFault(error: unknown): null {
-  if (isUnanswered(error)) return null
-  throw error
 }

@@ -1,41 +1,47 @@
 import { parseArgs } from 'node:util'
 import { mutantsNamed, survivingMutants } from '../faults/mutate.ts'
-import type { HostedSystem } from './broker-host.ts'
-import { KNOWN_SEEDS } from './known-seeds.ts'
-import { SIM_MUTANTS } from './mutants.ts'
+import { SIM_MUTANTS, type SimMutant } from './mutants.ts'
 import { RareStates } from './rare-states.ts'
+import { describeScenario, type Scenario, scenarioOf } from './scenario.ts'
 import { simulate } from './simulation.ts'
 import type { World } from './world.ts'
 
 const HELP = `npm run sim -- [options]
-  --seed N      the first seed (default 1)
-  --seeds K     how many worlds (default 1)
-  --minutes N   how long each lives before it is mended (default 10)
-  --faults N    how many faults it meets in that time (default 40)
-  --brokers N   how many brokers it has (default: 3, now and then 1 or 5)
-  --hosts NAME  the system that it hosts: counters, limits, locks, delayed, schedules or webhooks (default: each in turn, and none)
-  --only TEXT   only faults whose name has this, such as 'power'
-  --mutants     takes out one rule after the other, and looks whether a world finds that
-  --mutant TEXT the same with those alone whose name has this
-  --known       lives in which a fault was found that has been mended
-  --first       ends with the first fault
-  --log         prints what happens`
+Each seed draws a cluster size, workloads and faults. The options below override single parts of that choice.
+  --seed N          the first seed (default: 1)
+  --seeds N         the number of runs (default: 1)
+  --minutes N       the simulated duration of the random faults (default: 1)
+  --faults N        the number of random faults in that time (default: 20)
+  --only LIST       inject only faults whose name contains one of these texts, such as 'power,isolate'
+  --brokers N       the cluster size; clusters of 4 and 5 have racks
+  --hosts NAME      the service: counters, limits, locks, delayed, schedules, webhooks or none
+  --workloads LIST  any of transactions, groups, compaction, topics and snapshots, or none
+  --disks NAME      the worst disk fault: none, damage or loss
+  --episode NAME    broker-down, broker-isolated, link-down, rack-down, elections or none
+  --mutants         remove one safety rule at a time, and check that a run detects it
+  --mutant TEXT     the same, for the mutants whose name contains this text
+  --known           the same, for the quick mutants that CI checks
+  --first           stop at the first violation
+  --log             print the event log`
 
-/** The systems that worlds host, in turn. */
-const HOSTED = [null, 'counters', 'limits', 'locks', 'delayed', 'schedules', 'webhooks'] as const
 /** Of the log of a world that showed a fault. */
 const LINES_TOLD = 120
 const MUTANT_MS_MAX = 1_800_000
+/** A change to the broker changes the run of every seed. If the recorded seed misses a mutant, later seeds are tried. */
+const MUTANT_SEEDS = 100
 
 const { values } = parseArgs({
   options: {
     seed: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '1' },
-    minutes: { type: 'string', default: '10' },
-    faults: { type: 'string', default: '40' },
+    minutes: { type: 'string' },
+    faults: { type: 'string' },
     brokers: { type: 'string' },
     hosts: { type: 'string' },
-    only: { type: 'string', default: '' },
+    workloads: { type: 'string' },
+    disks: { type: 'string' },
+    episode: { type: 'string' },
+    only: { type: 'string' },
     mutants: { type: 'boolean', default: false },
     mutant: { type: 'string' },
     known: { type: 'boolean', default: false },
@@ -48,50 +54,57 @@ if (values.help) {
   console.log(HELP)
   process.exit(0)
 }
-if (values.mutants || values.mutant !== undefined) {
-  const { seed, seeds, minutes, faults } = values
-  const args = ['--first', '--seed', seed, '--seeds', seeds, '--minutes', minutes, '--faults', faults]
-  let survived = 0
-  for (const mutant of mutantsNamed(SIM_MUTANTS, values.mutant ?? '')) {
-    const { only = values.only, hosts = values.hosts } = mutant
-    const finder = {
-      program: 'test/sim/main.js',
-      args: [...args, '--only', only, ...(hosts === undefined ? [] : ['--hosts', hosts])],
-      folders: ['bin', 'src', 'test/support', 'test/sim', 'test/faults', 'test/fuzz', 'test/crash'],
-      timeMsMax: MUTANT_MS_MAX,
-    }
-    survived += (await survivingMutants([mutant], finder, (line) => console.log(line))).length
+
+/** Returns whether a run of the mutant reports the violation that the mutant should cause. */
+async function isDetected(mutant: SimMutant): Promise<boolean> {
+  const finder = {
+    program: 'test/sim/main.js',
+    args: ['--first', '--seed', `${mutant.seed}`, '--seeds', `${MUTANT_SEEDS}`, ...mutant.args],
+    folders: ['src', 'test/support', 'test/sim', 'test/faults', 'test/crash'],
+    timeMsMax: MUTANT_MS_MAX,
   }
-  process.exit(survived === 0 ? 0 : 1)
-}
-/** Mostly three brokers; now and then one, five, or a fourth that joins later. */
-function sizeOf(seed: number): { readonly brokers: number; readonly late?: number } {
-  if (values.brokers !== undefined) return { brokers: Number(values.brokers) }
-  if (seed % 12 === 3) return { brokers: 1 }
-  if (seed % 12 === 6) return { brokers: 5 }
-  return seed % 4 === 0 ? { brokers: 3, late: 1 } : { brokers: 3 }
+  let report = ''
+  const survivors = await survivingMutants([mutant], finder, (line) => {
+    report = line
+  })
+  console.log(report)
+  const hasSymptom = (mutant.symptom ?? /\(--seed \d+\)/).test(report)
+  if (survivors.length === 0 && !hasSymptom)
+    console.log('  the run failed, but not with the expected violation')
+  return survivors.length === 0 && hasSymptom
 }
 
-const first = Number(values.seed)
-const lives = values.known
-  ? KNOWN_SEEDS
-  : Array.from({ length: Number(values.seeds) }, (_, index) => {
-      const seed = first + index
-      return {
-        seed,
-        ...sizeOf(seed),
-        hosts: (values.hosts as HostedSystem | undefined) ?? HOSTED[seed % HOSTED.length]!,
-        minutes: Number(values.minutes),
-        faults: Number(values.faults),
-        only: values.only,
-      }
-    })
+if (values.mutants || values.known || values.mutant !== undefined) {
+  const named = mutantsNamed(SIM_MUTANTS, values.mutant ?? '')
+  let missed = 0
+  for (const mutant of named) if ((!values.known || mutant.isQuick) && !(await isDetected(mutant))) missed++
+  process.exit(missed === 0 ? 0 : 1)
+}
+
+const listOf = (text: string): readonly string[] => (text === 'none' ? [] : text.split(','))
+const nameOf = (text: string): string | null => (text === 'none' ? null : text)
+const PARSERS = {
+  minutes: Number,
+  faults: Number,
+  brokers: Number,
+  only: listOf,
+  workloads: listOf,
+  hosts: nameOf,
+  episode: nameOf,
+  disks: String,
+}
+const overrides: Partial<Scenario> = Object.fromEntries(
+  Object.entries(PARSERS).flatMap(([name, parse]) => {
+    const text = values[name as keyof typeof PARSERS]
+    return text === undefined ? [] : [[name, parse(text)]]
+  }),
+)
 const print = values.log ? (line: string) => console.log(line) : undefined
 const rare = new RareStates()
 let failures = 0
 let lived = 0
 function tell(): void {
-  console.log(`${lived} worlds, ${failures} with a fault`)
+  console.log(`${lived} runs, ${failures} with a violation`)
   for (const [name, count] of [...rare.counts].sort()) console.log(`${String(count).padStart(8)} × ${name}`)
 }
 // A long run that is ended says what it has come to.
@@ -99,27 +112,33 @@ process.once('SIGTERM', () => {
   tell()
   process.exit(failures === 0 ? 0 : 1)
 })
-for (const life of lives) {
+for (let index = 0; index < Number(values.seeds); index++) {
+  const scenario = scenarioOf(Number(values.seed) + index, overrides)
+  const title = `seed ${scenario.seed} (${describeScenario(scenario)})`
   const startedMs = performance.now()
   let world: World | null = null
   try {
-    const result = await simulate({ ...life, print }, (begun) => {
-      world = begun
-    })
+    const result = await simulate(
+      scenario,
+      (begun) => {
+        world = begun
+      },
+      print,
+    )
     rare.addAll(result.states)
     const seconds = ((performance.now() - startedMs) / 1000).toFixed(1)
     const { acknowledged, digest, timers } = result
-    console.log(
-      `seed ${life.seed}: ${acknowledged} acknowledged, digest ${digest}, ${timers} timers, ${seconds} s`,
-    )
+    console.log(`${title}: ${acknowledged} acknowledged, digest ${digest}, ${timers} timers, ${seconds} s`)
   } catch (error) {
     failures++
     if (values.first) {
-      console.log(`FOUND ${(error as Error).message} (--seed ${life.seed})`)
+      console.log(`FOUND ${(error as Error).message} (--seed ${scenario.seed})`)
       process.exit(1)
     }
-    console.log(`seed ${life.seed}: FOUND ${(error as Error).stack}`)
-    if (!values.log) for (const line of world!.events.lines.slice(-LINES_TOLD)) console.log(`  ${line}`)
+    console.log(`${title}: FOUND ${(error as Error).stack}`)
+    const { lines } = world!.events
+    const faults = lines.slice(0, -LINES_TOLD).filter((line) => line.includes(' fault: '))
+    if (!values.log) for (const line of [...faults, ...lines.slice(-LINES_TOLD)]) console.log(`  ${line}`)
   }
   lived++
 }

@@ -1,5 +1,5 @@
 import { ERROR_CODES, errorName } from '../../src/protocol/error-codes.ts'
-import { type ClusterClient, isUnanswered } from './cluster-client.ts'
+import { type ClusterClient, nullIfUnanswered } from './cluster-client.ts'
 import { GroupHistory } from './group-history.ts'
 import type { World } from './world.ts'
 
@@ -49,16 +49,16 @@ class GroupMember {
   async live(isOver: () => boolean, joined: () => void): Promise<void> {
     const { process } = this.#client
     while (!isOver()) {
-      const membership = await this.#join().catch(unlessFault)
+      const membership = await this.#join().catch(nullIfUnanswered)
       if (membership === null) {
         await this.#client.pause()
         continue
       }
       joined()
-      while (!isOver() && (await this.#goesOn(membership).catch(unlessFault)) !== false) {
+      while (!isOver() && (await this.#goesOn(membership).catch(nullIfUnanswered)) !== false) {
         await process.sleep(HEARTBEAT_MS * (0.5 + process.random()))
         if (process.random() * BEATS_MEAN >= 1) continue
-        if (process.random() < 0.5) await this.#leave().catch(unlessFault)
+        if (process.random() < 0.5) await this.#leave().catch(nullIfUnanswered)
         this.#memberId = ''
         await process.sleep(2 * SESSION_MS * process.random())
         break
@@ -198,8 +198,3 @@ const FORESEEN: ReadonlySet<number> = new Set([
   ERROR_CODES.UNSTABLE_OFFSET_COMMIT,
   ERROR_CODES.REQUEST_TIMED_OUT,
 ])
-
-function unlessFault(error: unknown): null {
-  if (isUnanswered(error)) return null
-  throw error
-}

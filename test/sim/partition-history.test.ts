@@ -25,6 +25,18 @@ describe('the history of a partition', () => {
     expect(() => history().finished(RECORDS.slice(0, 1), 1)).toThrow('p:1 at 1 is not there any more')
   })
 
+  it('finds lost records at the start of the log', () => {
+    expect(() => history().finished(RECORDS.slice(1), 2)).toThrow('p:0 at 0 is not there any more')
+  })
+
+  it('finds records that return after their deletion was acknowledged', () => {
+    const deleted = history()
+    deleted.deletedBefore(1)
+    deleted.deletionAcknowledged(1)
+    deleted.finished(RECORDS.slice(1), 2)
+    expect(() => deleted.finished(RECORDS, 2)).toThrow('records before 1 were deleted')
+  })
+
   it('finds a record that somebody has read and another one has not', () => {
     const read = new PartitionHistory('data-0')
     read.read(0, 2, RECORDS)

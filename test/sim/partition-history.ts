@@ -29,6 +29,8 @@ export class PartitionHistory {
   #endSeen = 0
   #startOffset = 0
   acknowledgedCount = 0
+  /** The highest log start that a client was told of, by DeleteRecords or ListOffsets. */
+  deletionAcknowledgedAt = 0
 
   constructor(name: string) {
     this.name = name
@@ -61,6 +63,18 @@ export class PartitionHistory {
   /** Records before `offset` were deleted, or are about to be. */
   deletedBefore(offset: number): void {
     this.#startOffset = Math.max(this.#startOffset, offset)
+  }
+
+  /** A broker acknowledged the deletion of the records before `offset`. */
+  deletionAcknowledged(offset: number): void {
+    this.deletionAcknowledgedAt = Math.max(this.deletionAcknowledgedAt, offset)
+  }
+
+  /** The leader reported the log start `offset`, to a request sent when `deletionAcknowledgedAt` was `deletedBefore`. */
+  started(offset: number, deletedBefore: number): void {
+    if (offset < deletedBefore)
+      this.#break(`the log starts at ${offset}, but records before ${deletedBefore} were deleted`)
+    this.deletionAcknowledged(offset)
   }
 
   /** Whether a value may be gone because somebody wanted it so. */
@@ -98,7 +112,9 @@ export class PartitionHistory {
 
   /** Everything is whole again and `records` are all that there is. */
   finished(records: readonly ReadRecord[], endOffset: number): void {
-    this.read(records[0]?.offset ?? 0, Math.max(endOffset, this.#endSeen), records)
+    const firstOffset = records[0]?.offset ?? endOffset
+    if (firstOffset < this.deletionAcknowledgedAt) this.started(firstOffset, this.deletionAcknowledgedAt)
+    this.read(0, Math.max(endOffset, this.#endSeen), records)
     const numbers = new Map<string, number>()
     for (const { offset, value } of records) {
       const { producer, number } = sourceOf(value)

@@ -1,7 +1,12 @@
 import { ZERO_UUID } from '../../src/base/uuid.ts'
 import { ERROR_CODES, errorName } from '../../src/protocol/error-codes.ts'
-import { encodeBatch } from '../../src/protocol/records.ts'
-import { type ClusterClient, isUnanswered } from './cluster-client.ts'
+import { encodeBatch, type RecordInput } from '../../src/protocol/records.ts'
+import {
+  type ClusterClient,
+  isUnanswered,
+  nullIfUnanswered,
+  type PartitionAddress,
+} from './cluster-client.ts'
 import { type PartitionHistory, UNORDERED } from './partition-history.ts'
 import { Violation } from './violation.ts'
 
@@ -14,6 +19,7 @@ const RETRIABLE: ReadonlySet<number> = new Set([
   ERROR_CODES.NOT_LEADER_OR_FOLLOWER,
   ERROR_CODES.LEADER_NOT_AVAILABLE,
   ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION,
+  ERROR_CODES.UNKNOWN_TOPIC_ID,
   ERROR_CODES.REQUEST_TIMED_OUT,
   ERROR_CODES.NOT_ENOUGH_REPLICAS,
   ERROR_CODES.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
@@ -126,7 +132,7 @@ export async function produceLoosely(
 }
 
 /** A batch of records with these values. */
-export function batchOf(
+function batchOf(
   client: ClusterClient,
   values: readonly string[],
   more: Partial<Parameters<typeof encodeBatch>[0]> = {},
@@ -157,25 +163,75 @@ export async function initialised(client: ClusterClient): Promise<number> {
   }
 }
 
-/** Sends a batch to the leader. null: it is not known what became of it. */
-export async function sent(
+/** The result of a produce request for one partition, or null if there was no response. */
+type ProduceResult = { readonly errorCode: number; readonly baseOffset: number } | null
+
+/** Sends a batch to the leader once. */
+export function sent(
   client: ClusterClient,
   topic: string,
   partition: number,
   records: Buffer,
   acks: number,
-  transactionalId: string | null = null,
-): Promise<{ readonly errorCode: number; readonly baseOffset: number } | null> {
-  try {
-    const answer = await client.callLeader(topic, partition, 'Produce', 9, {
+): Promise<ProduceResult> {
+  return sendBatch(client, { topic, partition }, records, { acks })
+}
+
+/** Sends a batch to the leader once. An address with a topic ID always uses version 13. */
+export async function sendBatch(
+  client: ClusterClient,
+  { topic, topicId = ZERO_UUID, partition }: PartitionAddress,
+  records: Buffer,
+  options: { readonly acks?: number; readonly transactionalId?: string; readonly version?: number } = {},
+): Promise<ProduceResult> {
+  const { acks = -1, transactionalId = null, version = 9 } = options
+  const response = await client
+    .callLeader(topic, partition, 'Produce', topicId === ZERO_UUID ? version : 13, {
       transactionalId,
       acks,
       timeoutMs: ACKNOWLEDGE_MS_MAX,
-      topicData: [{ name: topic, topicId: ZERO_UUID, partitionData: [{ index: partition, records }] }],
+      topicData: [{ name: topic, topicId, partitionData: [{ index: partition, records }] }],
     })
-    return answer?.responses[0]?.partitionResponses[0] ?? null
-  } catch (error) {
-    if (isUnanswered(error)) return null
-    throw error
+    .catch(nullIfUnanswered)
+  return response?.responses[0]?.partitionResponses[0] ?? null
+}
+
+/** A record without a key, stamped with the client's clock. */
+export function recordOf(client: ClusterClient, value: string): RecordInput {
+  return { timestamp: client.process.wallMs(), key: null, value: Buffer.from(value) }
+}
+
+/** The key under which a producer tracks the sequence numbers of a partition. A re-created topic gets a new key. */
+export function sequenceKey({ topic, topicId, partition }: PartitionAddress): string {
+  return `${topicId ?? topic}-${partition}`
+}
+
+/** An idempotent producer with one batch in flight, which it retries until it is acknowledged. */
+export class IdempotentWriter {
+  readonly #client: ClusterClient
+  readonly #sequences = new Map<string, number>()
+  #producerId: number | null = null
+
+  constructor(client: ClusterClient) {
+    this.#client = client
+  }
+
+  /** Returns the base offset of the batch. @throws Violation if the broker rejects it permanently */
+  async write(address: PartitionAddress, records: readonly RecordInput[]): Promise<number> {
+    const client = this.#client
+    this.#producerId ??= await initialised(client)
+    const baseSequence = this.#sequences.get(sequenceKey(address)) ?? 0
+    this.#sequences.set(sequenceKey(address), baseSequence + records.length)
+    const batch = encodeBatch({ records, producerId: this.#producerId, producerEpoch: 0, baseSequence })
+    for (;;) {
+      const response = await sendBatch(client, address, batch)
+      if (response?.errorCode === 0) return response.baseOffset
+      if (response !== null && !isRetriable(response.errorCode))
+        throw new Violation(
+          `${address.topic}-${address.partition} rejected a batch with ${errorName(response.errorCode)}`,
+        )
+      client.forget(address.topic)
+      await client.pause()
+    }
   }
 }

@@ -80,9 +80,7 @@ export class RaftWatch {
     const { call } = Consensus.prototype
     Consensus.prototype.call = function (this: Consensus, work: (group: RaftGroup) => void) {
       const { role, term } = this
-      const name = `${watch.#nameOf(this)} ${this.self}`
-      watch.#replicas.delete(name)
-      watch.#replicas.set(name, this)
+      if (!watch.#names.has(this)) watch.#replicas.set(`${watch.#nameOf(this)} ${this.self}`, this)
       watch.#called = this
       call.call(this, work)
       watch.#called = null
@@ -129,7 +127,7 @@ export class RaftWatch {
     for (const undo of this.#undo.splice(0)) undo()
   }
 
-  /** The state of replicas as it was last, for whoever looks for a fault: first those that were called last, then those of partitions that nobody leads. */
+  /** The state of replicas as it was last, for whoever looks for a fault: first some that have a leader, then those of partitions that nobody leads. */
   describe(): readonly string[] {
     const replicas = [...this.#replicas.values()]
     const led = new Set(replicas.filter(({ role }) => role === 'leader').map((one) => this.#nameOf(one)))

@@ -4,7 +4,6 @@ import type { SchedulerCommand, SchedulerReply } from '../../src/extensions/sche
 import { isRefused } from '../../src/machine/answers.ts'
 import type { ClusterClient } from './cluster-client.ts'
 import { COMMITTED, readWhole } from './consumers.ts'
-import { PartitionHistory } from './partition-history.ts'
 import { Violation } from './violation.ts'
 import { PARTITIONS, type World } from './world.ts'
 
@@ -48,7 +47,7 @@ export class ScheduleClients {
   async finish(): Promise<void> {
     await Promise.all(this.#lives)
     const client = this.#world.newClient('reader')
-    const paused = await this.#told(client, { kind: 'pause', id: TOPIC })
+    const paused = await submitToScheduler(this.#world, client, { kind: 'pause', id: TOPIC })
     const { progress } = (paused as { readonly state: { readonly schedule: HeldSchedule } }).state.schedule
     let times: number[] = []
     while (times.length < progress.runs) {
@@ -78,14 +77,15 @@ export class ScheduleClients {
         endMs: null,
       },
     ]
-    while ((await this.#told(client, { kind: 'put', schedules })).kind !== 'put') await client.pause()
+    while ((await submitToScheduler(this.#world, client, { kind: 'put', schedules })).kind !== 'put')
+      await client.pause()
   }
 
   /** Takes a run, and does it, or forgets it. */
   async #work(client: ClusterClient, id: string): Promise<void> {
     const { process } = client
     const ask = { id, worker: 'w', owner: id, leaseMs: LEASE_MS }
-    const taken = await this.#ask({ kind: 'work', work: { kind: 'take', ask, waitMs: 2_000 } })
+    const taken = await submitOnce(this.#world, { kind: 'work', work: { kind: 'take', ask, waitMs: 2_000 } })
     if (taken?.kind !== 'taken') return process.sleep(this.#world.habits.pauseMs * process.random())
     const { run } = taken
     const { token } = run.work
@@ -93,7 +93,10 @@ export class ScheduleClients {
     this.#tokens.add(token)
     await process.sleep(process.random() * LEASE_MS * 1.2)
     if (process.random() > COMPLETE_CHANCE) return
-    const told = await this.#ask({ kind: 'work', work: { kind: 'complete', runId: run.id, token } })
+    const told = await submitOnce(this.#world, {
+      kind: 'work',
+      work: { kind: 'complete', runId: run.id, token },
+    })
     if (told?.kind === 'run') this.#over(told.run)
   }
 
@@ -107,26 +110,30 @@ export class ScheduleClients {
   async #read(client: ClusterClient): Promise<number[] | null> {
     const times: number[] = []
     for (let partition = 0; partition < PARTITIONS; partition++) {
-      const target = { topic: TOPIC, partition, history: new PartitionHistory(`${TOPIC}-${partition}`) }
+      const target = { topic: TOPIC, partition }
       const found = await readWhole(client, target, COMMITTED)
       if (found === null) return null
       for (const { value } of found.records) times.push(Date.parse(value.slice(TOPIC.length + 1)))
     }
     return times
   }
+}
 
-  /** Asks until there is an answer. */
-  async #told(client: ClusterClient, command: SchedulerCommand): Promise<SchedulerReply> {
-    for (;;) {
-      const reply = await this.#ask(command)
-      if (reply !== null) return reply
-      await client.pause()
-    }
+/** Submits a command to random brokers until one returns a reply. */
+export async function submitToScheduler(
+  world: World,
+  client: ClusterClient,
+  command: SchedulerCommand,
+): Promise<SchedulerReply> {
+  for (;;) {
+    const reply = await submitOnce(world, command)
+    if (reply !== null) return reply
+    await client.pause()
   }
+}
 
-  /** null: refused, or nothing was heard. */
-  async #ask(command: SchedulerCommand): Promise<SchedulerReply | null> {
-    const reply = await this.#world.askSome(({ schedules }) => schedules.port.submit(KEY, command))
-    return reply === null || isRefused(reply) ? null : reply
-  }
+/** Returns null if the command was rejected or got no reply. */
+async function submitOnce(world: World, command: SchedulerCommand): Promise<SchedulerReply | null> {
+  const reply = await world.askSome(({ schedules }) => schedules.port.submit(KEY, command))
+  return reply === null || isRefused(reply) ? null : reply
 }

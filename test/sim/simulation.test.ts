@@ -1,11 +1,16 @@
 import { describe, expect, it } from 'vitest'
+import { scenarioOf } from './scenario.ts'
 import { simulate } from './simulation.ts'
 
-const OPTIONS = { brokers: 3, minutes: 0.3, faults: 5 }
+const OPTIONS = { brokers: 3, minutes: 0.3, faults: 5, episode: null }
 
 describe('a simulated cluster', () => {
   it('lives the same life twice from the same seed', async () => {
-    const [one, other] = [await simulate({ seed: 7, ...OPTIONS }), await simulate({ seed: 7, ...OPTIONS })]
+    const scenario = scenarioOf(7, {
+      ...OPTIONS,
+      workloads: ['transactions', 'groups', 'compaction', 'topics'],
+    })
+    const [one, other] = [await simulate(scenario), await simulate(scenario)]
     expect(one.digest).toBe(other.digest)
     expect(one.acknowledged).toBeGreaterThan(0)
   }, 60_000)
@@ -20,7 +25,7 @@ describe('a simulated cluster', () => {
   ])(
     'keeps its promises while brokers fail (seed %i, with %s)',
     async (seed, hosts) => {
-      expect((await simulate({ seed, hosts, ...OPTIONS })).acknowledged).toBeGreaterThan(0)
+      expect((await simulate(scenarioOf(seed, { hosts, ...OPTIONS }))).acknowledged).toBeGreaterThan(0)
     },
     60_000,
   )

@@ -1,36 +1,51 @@
-import { ZERO_UUID } from '../../src/base/uuid.ts'
-import { defaultMetadataRequest } from '../../src/protocol/generated/metadata.ts'
-import { makeAndDeleteTopics } from './admin-faults.ts'
-import { type ClusterClient, isUnanswered } from './cluster-client.ts'
+import { CompactedTopicClients } from './compacted-topic.ts'
 import { COMMITTED, consume, readWhole, UNCOMMITTED, watchEnd } from './consumers.ts'
 import { CounterClients } from './counters.ts'
 import { CutWatch } from './cuts.ts'
 import { DelayedClients } from './delayed.ts'
-import { someFault } from './faults.ts'
+import { runElections } from './elections.ts'
+import { drawFaults, injectFault } from './faults.ts'
 import { commitOffsets } from './groups.ts'
 import { LimitClients } from './limits.ts'
 import { LockClients } from './locks.ts'
 import { beginGroup } from './members.ts'
+import { OpenReplicas } from './open-replicas.ts'
+import { runOutage } from './outages.ts'
 import type { PartitionHistory, ReadRecord } from './partition-history.ts'
 import { produceIdempotently, produceLoosely, type Target } from './producers.ts'
 import { RaftWatch } from './raft-watch.ts'
 import type { RareStates } from './rare-states.ts'
 import { compareReplicas } from './replica-logs.ts'
+import { compareReads } from './replica-reads.ts'
+import type { Scenario } from './scenario.ts'
 import { ScheduleClients } from './schedules.ts'
+import { TopicChurn } from './topic-churn.ts'
 import { TransactionHistory, writeTransactions } from './transactions.ts'
 import { WebhookClients } from './webhooks.ts'
-import { World, type WorldOptions } from './world.ts'
+import { World } from './world.ts'
 
 /** A cluster that is whole again has this long to serve everybody. */
 const PROGRESS_MS_MAX = 60_000
 const READ_AGAIN_MS = 2_000
+/** Some random faults end on their own timers, at most this long after the phase. */
+const AFTERMATH_MS = 6_000
+/** The share of random faults that outlast the broker's timeouts, and their maximum duration. */
+const LONG_FAULT_CHANCE = 0.1
+const LONG_FAULT_MS_MAX = 45_000
 
-/** Settings of a simulation. */
-interface SimulationOptions extends WorldOptions {
-  readonly minutes: number
-  readonly faults: number
-  /** Only faults whose name has this; all if not said. */
-  readonly only?: string
+const SERVICE_CLIENTS = {
+  limits: LimitClients,
+  counters: CounterClients,
+  locks: LockClients,
+  delayed: DelayedClients,
+  schedules: ScheduleClients,
+  webhooks: WebhookClients,
+}
+
+/** The last step of a workload, which runs on the restored cluster. */
+interface FinalCheck {
+  readonly description: string | (() => string)
+  readonly run: () => Promise<void>
 }
 
 /** The outcome of a simulation in which nothing was wrong. */
@@ -42,12 +57,13 @@ interface SimulationResult {
   readonly states: RareStates
 }
 
-/** Lives for some minutes of faults, then mends everything, demands progress and compares all that there is. @throws Violation */
+/** Runs a scenario, then ends all faults, demands progress and checks all data. @throws Violation */
 export async function simulate(
-  options: SimulationOptions,
+  scenario: Scenario,
   seen: (world: World) => void = () => {},
+  print?: (line: string) => void,
 ): Promise<SimulationResult> {
-  const world = new World(options)
+  const world = new World(scenario, print)
   seen(world)
   const onRejection = (error: unknown): void => world.fail(error)
   process.on('unhandledRejection', onRejection)
@@ -55,35 +71,28 @@ export async function simulate(
     (error) => world.fail(error),
     (moment, nodeId, partition) => world.came(moment, nodeId, partition),
   )
-  const cuts = new CutWatch(world)
+  const cuts = scenario.workloads.includes('snapshots') ? new CutWatch(world) : null
+  const replicas = new OpenReplicas(world.hosts)
   const transactions = new TransactionHistory('transactions')
   try {
     await world.start()
-    beginClients(world, transactions)
-    cuts.begin(() => world.isOver)
-    const { hosts = null } = options
-    const hosted =
-      hosts &&
-      new {
-        limits: LimitClients,
-        counters: CounterClients,
-        locks: LockClients,
-        delayed: DelayedClients,
-        schedules: ScheduleClients,
-        webhooks: WebhookClients,
-      }[hosts](world)
-    hosted?.begin(() => world.isOver)
-    await suffer(world, options)
+    beginDataClients(world)
+    const finalChecks = beginWorkloads(world, transactions)
+    cuts?.begin(() => world.isOver)
+    await runFaults(world, replicas)
     await mend(world)
+    for (const { description, run } of finalChecks) await world.within(PROGRESS_MS_MAX, description, run())
     await check(world, transactions)
-    cuts.finish()
-    if (hosted !== null) await world.within(PROGRESS_MS_MAX, `reading ${hosts}`, hosted.finish())
+    cuts?.finish()
+    await world.untilHealthy()
+    await compareReads(world, replicas)
   } catch (error) {
     for (const line of watch.describe()) world.events.add('replica', line)
     throw error
   } finally {
     process.off('unhandledRejection', onRejection)
-    cuts.close()
+    replicas.close()
+    cuts?.close()
     watch.close()
   }
   const { clock, events, targets } = world
@@ -94,7 +103,7 @@ export async function simulate(
   return { digest: events.digest(), acknowledged, events: events.lineCount, timers: clock.firedCount, states }
 }
 
-function beginClients(world: World, transactions: TransactionHistory): void {
+function beginDataClients(world: World): void {
   const isOver = (): boolean => world.isOver
   const { pauseMs } = world.habits
   const options = { pauseMs, isOver }
@@ -105,49 +114,95 @@ function beginClients(world: World, transactions: TransactionHistory): void {
     world.begin(consume(world.newClient(`r${index}`), target, isOver))
     world.begin(watchEnd(world.newClient(`e${index}`), target, isOver))
   }
-  const slow = { pauseMs: 2 * pauseMs, isOver }
-  world.begin(writeTransactions(world.newClient('t'), world.targets, transactions, { name: 't', ...slow }))
-  world.begin(makeAndDeleteTopics(world, isOver))
-  world.begin(
-    commitOffsets(world.newClient('g'), world.newClient('s'), world.targets[0]!.topic, 'group', slow),
-  )
-  beginGroup(world, isOver)
 }
 
-/** Faults come one after the other or side by side, each for a while. */
-async function suffer(world: World, { minutes, faults, only }: SimulationOptions): Promise<void> {
-  const endMs = world.clock.nowMs + minutes * 60_000
-  const meanMs = (minutes * 60_000) / faults
-  const weather = world.newClient('weather').process
-  const undone: (() => void)[] = []
+/** Starts the optional workloads of the scenario. */
+function beginWorkloads(world: World, transactions: TransactionHistory): readonly FinalCheck[] {
+  const { workloads, hosts } = world.scenario
+  const isOver = (): boolean => world.isOver
+  const slow = { pauseMs: 2 * world.habits.pauseMs, isOver }
+  const checks: FinalCheck[] = []
+  if (workloads.includes('transactions')) {
+    const writing = writeTransactions(world.newClient('t'), world.targets, transactions, {
+      name: 't',
+      ...slow,
+    })
+    world.begin(writing)
+    checks.push({ description: 'ending the last transaction', run: () => writing })
+  }
+  if (workloads.includes('groups')) {
+    world.begin(
+      commitOffsets(world.newClient('g'), world.newClient('s'), world.targets[0]!.topic, 'group', slow),
+    )
+    beginGroup(world, isOver)
+  }
+  if (workloads.includes('compaction')) {
+    const clients = new CompactedTopicClients(world)
+    clients.begin()
+    checks.push({ description: 'reading the compacted topic', run: () => clients.finish() })
+  }
+  for (const name of workloads.includes('topics') ? ['churn-a', 'churn-b'] : []) {
+    const churn = new TopicChurn(world, name)
+    churn.begin()
+    checks.push({ description: () => churn.status, run: () => churn.finish() })
+  }
+  if (hosts !== null) {
+    const clients = new SERVICE_CLIENTS[hosts](world)
+    clients.begin(isOver)
+    checks.push({ description: `reading ${hosts}`, run: () => clients.finish() })
+  }
+  return checks
+}
+
+/** Runs the random faults, and the episode before or between them. */
+async function runFaults(world: World, replicas: OpenReplicas): Promise<void> {
+  const { episode, minutes, faults, disks } = world.scenario
+  const kinds = drawFaults(world)
+  const injectFor = (share: number): Promise<void> =>
+    injectRandomFaults(world, share * minutes * 60_000, (minutes * 60_000) / faults, () =>
+      injectFault(world, kinds),
+    )
+  if (episode === null) return await injectFor(1)
+  // An outage needs intact replicas on the remaining brokers, and damage can stay undetected for a while.
+  const shareBefore = disks !== 'damage' && world.random() < 0.3 ? 0.25 : 0
+  if (shareBefore > 0) await injectFor(shareBefore)
+  world.restore()
+  await world.pass(AFTERMATH_MS)
+  await world.untilHealthy()
+  await (episode === 'elections' ? runElections(world, replicas) : runOutage(world, episode))
+  await injectFor(0.5 - shareBefore)
+}
+
+/** Injects a fault every `meanMs` on average. Faults can overlap, and all of them end with the phase. */
+async function injectRandomFaults(
+  world: World,
+  durationMs: number,
+  meanMs: number,
+  inject: () => () => void,
+): Promise<void> {
+  const endMs = world.clock.nowMs + durationMs
+  const active = new Set<{ readonly undo: () => void }>()
+  world.isInjectingFaults = true
   for (;;) {
     const pauseMs = world.random() * 2 * meanMs
-    if (world.clock.nowMs + pauseMs > endMs) break
+    if (!(world.clock.nowMs + pauseMs < endMs)) break
     await world.pass(pauseMs)
     world.troublesMs.push(world.clock.nowMs)
-    const { undo } = someFault(world, only)
-    undone.push(undo)
-    weather.setTimer(world.random() * 1.5 * meanMs, () => {
-      if (!undone.includes(undo)) return
-      undone.splice(undone.indexOf(undo), 1)
-      undo()
+    const fault = { undo: inject() }
+    active.add(fault)
+    const faultMsMax = world.random() < LONG_FAULT_CHANCE ? LONG_FAULT_MS_MAX : 1.5 * meanMs
+    world.admin.process.setTimer(world.random() * faultMsMax, () => {
+      if (active.delete(fault)) fault.undo()
     })
   }
   await world.pass(Math.max(0, endMs - world.clock.nowMs))
-  for (const undo of undone.splice(0)) undo()
+  world.isInjectingFaults = false
+  for (const { undo } of active) undo()
+  active.clear()
 }
 
 async function mend(world: World): Promise<void> {
-  world.events.add('world', 'is mended')
-  world.ambush = null
-  for (const undo of world.lingering) undo()
-  world.lingering.clear()
-  for (const host of world.hosts) {
-    if (host.state === 'stopping') host.kill()
-    if (host.state === 'down') host.start()
-    host.process.standsUntilMs = 0
-    host.mendDisk()
-  }
+  world.restore()
   const before = world.targets.map(({ history }) => history.acknowledgedCount)
   for (const [index, { history }] of world.targets.entries()) {
     const serves = async (): Promise<void> => {
@@ -156,6 +211,8 @@ async function mend(world: World): Promise<void> {
     }
     await world.within(PROGRESS_MS_MAX, `serving producers of ${history.name} again`, serves())
   }
+  // A broker whose clock is behind would hold back delayed records for up to an hour.
+  if (world.scenario.hosts === 'delayed') for (const { process } of world.hosts) process.wallAheadMs = 0
   world.end()
   await world.pass(5_000)
 }
@@ -171,7 +228,7 @@ async function compared(
     try {
       return await compareReplicas(world.hosts, name, { startOffset, endOffset })
     } catch (error) {
-      if (world.habits.disks !== 'rot') throw error
+      if (world.scenario.disks !== 'damage') throw error
       world.events.add('world', (error as Error).message)
       await process.sleep(READ_AGAIN_MS)
     }
@@ -204,26 +261,4 @@ async function check(world: World, transactions: TransactionHistory): Promise<vo
     committed.push(stable.records)
   }
   transactions.finished(committed, world.targets)
-  await world.within(PROGRESS_MS_MAX, 'every broker naming all leaders', allNameLeaders(world, client))
-}
-
-/** Clients that ask around find a leader that knows only itself of it; those that keep to one broker would not. */
-async function allNameLeaders({ hosts, targets }: World, client: ClusterClient): Promise<void> {
-  const topics = [...new Set(targets.map(({ topic }) => topic))].map((name) => ({ name, topicId: ZERO_UUID }))
-  const names = async (host: string): Promise<boolean> => {
-    try {
-      const told = await client.call(host, 'Metadata', 8, {
-        ...defaultMetadataRequest(),
-        allowAutoTopicCreation: false,
-        topics,
-      })
-      return told.topics.every(
-        ({ partitions }) => partitions.length > 0 && partitions.every(({ leaderId }) => leaderId >= 0),
-      )
-    } catch (error) {
-      if (isUnanswered(error)) return false
-      throw error
-    }
-  }
-  for (const { name } of hosts) while (!(await names(name))) await client.process.sleep(READ_AGAIN_MS)
 }

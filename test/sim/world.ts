@@ -1,14 +1,15 @@
 import { ERROR_CODES, errorName } from '../../src/protocol/error-codes.ts'
-import { defaultCreateTopicsRequestTopic } from '../../src/protocol/generated/topics.ts'
 import { MemoryNetwork } from '../support/memory-network.ts'
 import { seededRandom } from '../support/seeded-random.ts'
-import { BrokerHost, type HostedSystem, type Outside } from './broker-host.ts'
+import { BrokerHost, type Outside } from './broker-host.ts'
 import { SimulatedClock, SimulatedProcess } from './clock.ts'
-import { ClusterClient, isUnanswered, type ToldLeader } from './cluster-client.ts'
+import { ClusterClient, type ToldLeader } from './cluster-client.ts'
+import { createTopic, healthProblem } from './cluster-state.ts'
 import { EventLog } from './event-log.ts'
 import type { Ambush, Moment } from './moments.ts'
 import { PartitionHistory } from './partition-history.ts'
 import type { Target } from './producers.ts'
+import { RACKS, type Scenario } from './scenario.ts'
 import { Violation } from './violation.ts'
 
 const TOPIC = 'data'
@@ -17,6 +18,8 @@ export const PARTITIONS = 2
 const DELAY_MS = 0.2
 const JITTER_MS = 0.6
 const START_MS_MAX = 60_000
+const HEALTHY_MS_MAX = 60_000
+const HEALTH_POLL_MS = 500
 /** The longest that anybody waits for an answer of a system. */
 const ANSWER_MS_MAX = 8_000
 /** Between two records of a producer, on average: from world to world up to so many doublings longer. */
@@ -31,25 +34,22 @@ const OPTIONS = {
   'log.roll.ms': '30000',
   'log.retention.check.interval.ms': '10000',
   'log.scrub.interval.ms': '15000',
-}
-
-/** Settings of a world. */
-export interface WorldOptions {
-  readonly seed: number
-  readonly brokers: number
-  /** How many more join later, the first time that somebody is started. */
-  readonly late?: number
-  /** The system on the log that its brokers host, and clients use; null: none. */
-  readonly hosts?: HostedSystem | null
-  /** Is given each line of what happens. */
-  readonly print?: ((line: string) => void) | undefined
+  'log.index.interval.bytes': '256',
+  'log.cleaner.backoff.ms': '1000',
+  // A leader with a wrong clock must accept records, and must get the chance to expire state too early.
+  'log.message.timestamp.after.max.ms': '9000000000',
+  'offsets.retention.check.interval.ms': '10000',
+  'transaction.remove.expired.transaction.cleanup.interval.ms': '10000',
 }
 
 /** The differences from one world to the next that stay for its whole life. */
 interface Habits {
-  /** The worst that happens to a disk: one changes what it holds, or one is lost for good. Never both: a copy must be left. */
-  readonly disks: 'sound' | 'rot' | 'are lost'
+  /** The index of the only broker whose disk may lose records. */
   readonly rottenDisk: number
+  /** The index of the only broker that may start with a wrong clock. */
+  readonly wrongClock: number
+  /** The option that names the other brokers after an address change. */
+  readonly peersOption: 'peer.join' | 'peer.initial.brokers'
   /** The mean time between two records of a client, and other things that clients do. */
   readonly pauseMs: number
 }
@@ -70,13 +70,16 @@ export class World {
   readonly #processes = new Map<string, SimulatedProcess>()
   #failure: Error | null = null
   #isOver = false
-  readonly #startCount: number
+  readonly scenario: Scenario
   /** The ends of faults that choose their own time, which is at the latest when the world is mended. */
   readonly lingering = new Set<() => void>()
   readonly habits: Habits
   /** The fault that waits for its moment; null: none does. */
   ambush: Ambush | null = null
   hasLostDisk = false
+  /** Whether random faults are in progress. A fault that takes effect late must check this. */
+  isInjectingFaults = false
+  addressChanges = 0
   /** Answers what brokers send to the outside. */
   outside: Outside = async () => ({ fault: 'connection_refused' })
   /** How often something was done to this world that is rare. */
@@ -90,8 +93,10 @@ export class World {
   /** The moments at which that ended. */
   readonly deposedMs = new Map<string, number[]>()
 
-  constructor({ seed, brokers, late = 0, hosts = null, print }: WorldOptions) {
-    this.#startCount = brokers
+  /** `print` receives each line of the event log. */
+  constructor(scenario: Scenario, print?: (line: string) => void) {
+    const { seed, brokers, late, hosts } = scenario
+    this.scenario = scenario
     this.random = seededRandom(seed)
     this.events = new EventLog(this.clock, print)
     const weather = new SimulatedProcess(this.clock, seed ^ 0x5bd1e995)
@@ -105,19 +110,40 @@ export class World {
       network: this.network,
       events: this.events,
       random: this.random,
-      options: OPTIONS,
+      optionsOf: (host: BrokerHost) => ({ ...OPTIONS, ...this.#peersOf(host) }),
+      machineAt: (hostName: string) => this.#machineAt(hostName),
       hosts,
       outside: ((process, request) => this.outside(process, request)) satisfies Outside,
       ended: () => this.troublesMs.push(this.clock.nowMs),
       failed: (error: unknown) => this.fail(error),
     }
     for (let index = 0; index < brokers + late; index++)
-      this.hosts.push(new BrokerHost(`b${index + 1}`, this.hosts[0]?.address ?? null, setting))
+      this.hosts.push(new BrokerHost(`b${index + 1}`, RACKS[brokers]?.[index] ?? null, setting))
     this.admin = this.newClient('admin')
-    const disks =
-      brokers < 3 ? 'sound' : (['rot', 'are lost', 'sound'] as const)[Math.floor(this.random() * 3)]!
-    const rottenDisk = Math.floor(this.random() * brokers)
-    this.habits = { disks, rottenDisk, pauseMs: PAUSE_MS_MIN * 2 ** (this.random() * PAUSE_DOUBLINGS) }
+    this.habits = {
+      rottenDisk: Math.floor(this.random() * brokers),
+      wrongClock: Math.floor(this.random() * brokers),
+      peersOption: this.random() < 0.5 ? 'peer.join' : 'peer.initial.brokers',
+      pauseMs: PAUSE_MS_MIN * 2 ** (this.random() * PAUSE_DOUBLINGS),
+    }
+  }
+
+  /** The option by which a broker finds the others, as an operator would set it for this start. */
+  #peersOf(host: BrokerHost): Readonly<Record<string, string>> {
+    const [founder] = this.hosts
+    const others = this.hosts.filter((other) => other !== host)
+    const hasLostDisk = host.nodeId !== null && !host.isMember
+    if (others.length === 0) return {}
+    if (this.addressChanges === 0 && !hasLostDisk)
+      return host === founder ? {} : { 'peer.join': founder!.address }
+    const option = host.isMember ? this.habits.peersOption : 'peer.join'
+    return {
+      [option]: (option === 'peer.join' ? others : this.hosts).map(({ address }) => address).join(','),
+    }
+  }
+
+  #machineAt(hostName: string): string | undefined {
+    return this.hosts.find((host) => host.hostName === hostName)?.name
   }
 
   /** The replica of `partition` on the broker `nodeId` has come to a moment for which somebody may wait. */
@@ -190,11 +216,17 @@ export class World {
     return await Promise.race([ask(host), nothing])
   }
 
-  newClient(name: string): ClusterClient {
+  /** Creates a client. It bootstraps by machine name, which stands for a DNS name that follows address changes. */
+  newClient(name: string, bootstrap: readonly string[] = this.hosts.map((host) => host.name)): ClusterClient {
     const process = new SimulatedProcess(this.clock, Math.floor(this.random() * 2 ** 31))
     this.#processes.set(name, process)
-    const hosts = this.hosts.map((host) => host.name)
-    return new ClusterClient(process, this.network.at(name), hosts, (leader) => this.#told(leader))
+    const { listen, connect } = this.network.at(name)
+    const network = {
+      listen,
+      connect: (host: string, port: number, timeoutMs: number) =>
+        connect(this.#machineAt(host) ?? host, port, timeoutMs),
+    }
+    return new ClusterClient(process, network, bootstrap, (leader) => this.#told(leader))
   }
 
   #told({ topic, partition, leaderId, leaderEpoch }: ToldLeader): void {
@@ -214,7 +246,7 @@ export class World {
   }
 
   /** Lets time pass until `work` is done. @throws Violation where that takes longer than `msMax` */
-  async within<T>(msMax: number, what: string, work: Promise<T>): Promise<T> {
+  async within<T>(msMax: number, what: string | (() => string), work: Promise<T>): Promise<T> {
     let result: { readonly value: T } | null = null
     work.then(
       (value) => {
@@ -226,17 +258,48 @@ export class World {
     await this.clock.run(this.clock.nowMs + msMax, isDone)
     if (this.#failure !== null) throw this.#failure
     const found = result as { readonly value: T } | null
-    if (found === null) throw new Violation(`${what} takes longer than ${msMax / 1000} s`)
+    if (found === null)
+      throw new Violation(`${typeof what === 'string' ? what : what()} takes longer than ${msMax / 1000} s`)
     return found.value
+  }
+
+  /** Ends the faults that are still in effect, and starts all brokers. Clocks stay as they are. */
+  restore(): void {
+    this.events.add('world', 'is restored')
+    this.ambush = null
+    for (const undo of this.lingering) undo()
+    this.lingering.clear()
+    for (const host of this.hosts) {
+      if (host.state === 'stopping') host.kill()
+      if (host.state === 'down') host.start()
+      host.process.standsUntilMs = 0
+      host.mendDisk()
+    }
+  }
+
+  /** Lets time pass until all brokers, which must have been started, are healthy. @throws Violation */
+  async untilHealthy(): Promise<void> {
+    const names = this.hosts.map(({ name }) => name)
+    let problem: string | null = null
+    const poll = async (): Promise<void> => {
+      for (;;) {
+        problem = await healthProblem(this.admin, names)
+        if (problem === null) return
+        await this.admin.process.sleep(HEALTH_POLL_MS)
+      }
+    }
+    await this.within(HEALTHY_MS_MAX, () => `becoming healthy (${problem})`, poll())
   }
 
   /** Starts the brokers and makes the topic that clients use. */
   async start(): Promise<void> {
-    for (const host of this.hosts.slice(0, this.#startCount)) host.start()
+    for (const host of this.hosts.slice(0, this.scenario.brokers)) host.start()
+    // Replicas can only be spread over racks that the cluster already knows.
+    if (this.hosts[0]!.rack !== null) await this.untilHealthy()
     await this.within(
       START_MS_MAX,
       'making a topic',
-      this.makeTopic(this.admin, TOPIC, { 'segment.ms': '20000' }),
+      this.makeTopic(this.admin, TOPIC, { 'segment.ms': this.random() < 0.5 ? '4000' : '20000' }),
     )
     for (let partition = 0; partition < PARTITIONS; partition++)
       this.targets.push({ topic: TOPIC, partition, history: new PartitionHistory(`${TOPIC}-${partition}`) })
@@ -247,24 +310,14 @@ export class World {
     admin: ClusterClient,
     name: string,
     configs: Readonly<Record<string, string>>,
+    partitions = PARTITIONS,
   ): Promise<void> {
-    const topic = {
-      ...defaultCreateTopicsRequestTopic(),
-      name,
-      numPartitions: PARTITIONS,
-      replicationFactor: Math.min(3, this.#startCount),
-      configs: Object.entries(configs).map(([option, value]) => ({ name: option, value })),
-    }
+    const shape = { partitions, replicas: Math.min(3, this.scenario.brokers), configs }
     for (;;) {
-      try {
-        const request = { timeoutMs: 5_000, validateOnly: false, topics: [topic] }
-        const { topics } = await admin.callAny('CreateTopics', 5, request, 10_000)
-        const { errorCode } = topics[0]!
-        if (errorCode === 0 || errorCode === ERROR_CODES.TOPIC_ALREADY_EXISTS) return
-        this.events.add('admin', `no topic yet: ${errorName(errorCode)}`)
-      } catch (error) {
-        if (!isUnanswered(error)) throw error
-      }
+      const errorCode = (await createTopic(admin, name, shape))?.errorCode
+      if (errorCode === 0 || errorCode === ERROR_CODES.TOPIC_ALREADY_EXISTS) return
+      if (errorCode !== undefined)
+        this.events.add('admin', `failed to create ${name}: ${errorName(errorCode)}`)
       await admin.process.sleep(200)
     }
   }

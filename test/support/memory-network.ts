@@ -55,12 +55,12 @@ export class MemoryNetwork {
   }
 
   delayOf(from: string, to: string): number {
-    const delayMs = this.#delays.get(`${from} ${to}`) ?? this.#delayMs
+    const delayMs = (this.#delays.size === 0 ? undefined : this.#delays.get(`${from} ${to}`)) ?? this.#delayMs
     return this.#jitterMs === 0 ? delayMs : delayMs + this.environment.random() * this.#jitterMs
   }
 
   isCut(from: string, to: string): boolean {
-    return this.#cuts.has(`${from} ${to}`)
+    return this.#cuts.size > 0 && this.#cuts.has(`${from} ${to}`)
   }
 
   /** From now on nothing that `from` sends reaches `to`, and nobody is told. */

@@ -1,0 +1,127 @@
+import { JOURNAL_NAME } from '../../src/storage/files/file-names.ts'
+import type { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
+import type { BrokerHost } from './broker-host.ts'
+import type { World } from './world.ts'
+
+const ROOT = '/data'
+/** Files that a broker must verify or rebuild, by the end of their name. Any broker may lose them. */
+const DERIVED = ['.index', '.timeindex', '.txnindex', '.txnindex', '0.snapshot', '-checkpoint', '.json']
+/** A journal of this size has synced frames after its first quarter, so damage there is not a torn write. */
+const JOURNAL_BYTES_MIN = 2_000
+
+type Damage = 'lost' | 'flipped' | 'truncated' | 'zeroed'
+const DAMAGES: readonly Damage[] = ['lost', 'lost', 'flipped', 'flipped', 'truncated', 'zeroed']
+
+/** Stops a broker, and damages derived files of one kind before it restarts: indexes, snapshots or checkpoints. */
+export function damageDerivedFiles(world: World): () => void {
+  const [host] = world.someHosts(1)
+  return restartWith(world, host!, async (disk) => {
+    const files = await filesIn(disk)
+    const suffix = pick(
+      world,
+      DERIVED.filter((one) => files.some((path) => path.endsWith(one))),
+    )
+    if (suffix === undefined) return
+    const candidates = files.filter((path) => path.endsWith(suffix))
+    const damage = pick(world, DAMAGES)!
+    const paths = world.random() < 0.5 ? candidates : [pick(world, candidates)!]
+    for (const path of paths) await damageFile(world, host!, path, damage)
+    world.counted(`a file is damaged: *${suffix.replace(/^0/, '')}`)
+  })
+}
+
+/**
+ * Stops the one broker whose disk may lose records in this run. Before it restarts, damages a closed segment, or
+ * removes a partition's directory or its partition.metadata.
+ */
+export function damageRecords(world: World): () => void {
+  const host = world.hosts[world.habits.rottenDisk]!
+  return restartWith(world, host, async (disk) => {
+    const files = await filesIn(disk)
+    const segments = files.filter((path) => path.endsWith('.log'))
+    const closed = segments.filter(
+      (path, index) => directoryOf(path) === directoryOf(segments[index + 1] ?? ''),
+    )
+    const choice = world.random()
+    const segment = pick(world, choice < 0.7 ? closed : segments)
+    if (segment === undefined) return
+    const directory = directoryOf(segment)
+    if (choice < 0.35) {
+      const base = segment.slice(0, -'log'.length)
+      for (const path of files) if (path.startsWith(base)) await damageFile(world, host, path, 'lost')
+      world.counted('a segment is lost with its indexes')
+    } else if (choice < 0.7) {
+      await damageFile(world, host, segment, pick(world, DAMAGES)!)
+      world.counted('a file is damaged: *.log')
+    } else if (choice < 0.9) {
+      await disk.removeDirectory(directory)
+      await disk.syncDirectory(ROOT)
+      world.events.add(host.name, `lost ${directory}`)
+      world.counted('a partition directory is lost')
+    } else if (files.includes(`${directory}/partition.metadata`)) {
+      await damageFile(world, host, `${directory}/partition.metadata`, pick(world, DAMAGES)!)
+      world.counted('a file is damaged: partition.metadata')
+    }
+  })
+}
+
+/** Removes the Raft journal of a broker that is down, or flips a bit in a frame that was synced long ago. */
+export async function damageJournal(world: World, host: BrokerHost): Promise<void> {
+  const path = `${ROOT}/${JOURNAL_NAME}`
+  if ((await host.disk.stat(path)) === null) return
+  const usedBytes = host.disk.peek(path).findLastIndex((byte) => byte !== 0)
+  const damage = usedBytes < JOURNAL_BYTES_MIN || world.random() < 0.5 ? 'lost' : 'flipped'
+  await damageFile(world, host, path, damage, usedBytes / 4)
+  world.counted(`a file is damaged: ${JOURNAL_NAME}`)
+}
+
+/** A clean shutdown matters, because the next start then skips the scan of the logs. */
+function restartWith(
+  world: World,
+  host: BrokerHost,
+  damage: (disk: MemoryFileSystem) => Promise<void>,
+): () => void {
+  host.beforeStart = () => damage(host.disk)
+  if (host.state === 'running' && world.random() < 0.6) host.stop()
+  else host.cutPower()
+  return () => {
+    if (host.state === 'stopping') host.kill()
+    if (host.state === 'down') host.start()
+  }
+}
+
+async function damageFile(
+  world: World,
+  { name, disk }: BrokerHost,
+  path: string,
+  damage: Damage,
+  positionEnd = Number.POSITIVE_INFINITY,
+): Promise<void> {
+  const bytes = disk.peek(path)
+  const position = Math.floor(world.random() * Math.min(bytes.length, positionEnd))
+  if (damage === 'flipped' && bytes.length > 0) bytes[position]! ^= 1 << Math.floor(world.random() * 8)
+  if (damage === 'zeroed') bytes.fill(0, position)
+  world.events.add(name, damage === 'lost' ? `lost ${path}` : `${path} is ${damage} at byte ${position}`)
+  await disk.unlink(path)
+  await disk.syncDirectory(directoryOf(path))
+  if (damage !== 'lost') disk.poke(path, 0, damage === 'truncated' ? bytes.subarray(0, position) : bytes)
+}
+
+/** The paths of all files in the data directory and in its partitions, sorted. */
+async function filesIn(disk: MemoryFileSystem, directory = ROOT): Promise<readonly string[]> {
+  const paths: string[] = []
+  for (const name of await disk.list(directory).catch(() => [])) {
+    const path = `${directory}/${name}`
+    if (!(await disk.stat(path))?.isDirectory) paths.push(path)
+    else if (!name.endsWith('-delete')) paths.push(...(await filesIn(disk, path)))
+  }
+  return paths
+}
+
+function directoryOf(path: string): string {
+  return path.slice(0, path.lastIndexOf('/'))
+}
+
+function pick<T>(world: World, choices: readonly T[]): T | undefined {
+  return choices[Math.floor(world.random() * choices.length)]
+}
