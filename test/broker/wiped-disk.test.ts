@@ -54,3 +54,16 @@ test('R-1: a broker whose journal is gone does not start: it would take each of 
     'the journal file is missing',
   )
 })
+
+test('a cluster member does not start with an empty journal file', async () => {
+  cluster = await MemoryCluster.start({}, 2)
+  const { broker } = cluster.members[1]!
+  const disk = broker.fileSystem
+  const emptyJournal = async (): Promise<void> => {
+    for (const name of ['raft.journal', 'raft.lsn']) await disk.unlink(`/data/${name}`)
+    disk.poke('/data/raft.journal', 0, Buffer.alloc(0))
+  }
+  await expect(cluster.done(broker.restartInPlace(emptyJournal))).rejects.toThrow(
+    'the journal file is missing',
+  )
+})

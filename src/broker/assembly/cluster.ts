@@ -93,7 +93,11 @@ async function refuseWithoutJournal({
 }: BrokerSettings): Promise<void> {
   const { dataDirectory } = options
   const names = await fileSystem.list(dataDirectory)
-  if (names.some((name) => name.startsWith(JOURNAL_NAME) || name.startsWith(JOURNAL_SNAPSHOT_NAME))) return
+  // An empty file counts as missing.
+  for (const name of names.filter(
+    (one) => one.startsWith(JOURNAL_NAME) || one.startsWith(JOURNAL_SNAPSHOT_NAME),
+  ))
+    if ((await fileSystem.stat(`${dataDirectory}/${name}`))?.byteLength) return
   const { members } = await AddressBook.open(fileSystem, dataDirectory, logger)
   if (members.length === 0) return
   throw new StorageError(
