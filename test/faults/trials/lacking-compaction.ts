@@ -66,6 +66,8 @@ async function lacks(
   })
   assert.equal(directory.failure, null)
   disk.onOperation = null
+  // If the fault hit the journal, it retries its write after a delay.
+  await withTime(life, directory.journal.durable(directory.journal.lastLsn))
   await checkKeys(ledger, log)
   await interrupted(disk, random() * OPERATIONS, () => compact(log, producers, { cleanedEndMoved }))
   const again = await ledger.lead(disk.crash())
