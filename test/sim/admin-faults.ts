@@ -1,9 +1,10 @@
+import type { BrokerHost } from './broker-host.ts'
 import { type ClusterClient, isUnanswered } from './cluster-client.ts'
 import type { Target } from './producers.ts'
 import type { World } from './world.ts'
 
 const TIMEOUT_MS = 10_000
-const RESTART_MS_MAX = 5_000
+const ABSENCE_MS_MAX = 5_000
 /** About the time that a move of a small partition takes. */
 const MOVE_MS = 1_200
 
@@ -98,18 +99,20 @@ export function electPreferred(
 }
 
 /**
- * Deletes the older part of a partition. Half of the time, the leader fails as soon as it has acknowledged the
- * request, before its next heartbeat.
+ * Deletes the older part of a partition. Often the leader is isolated just before the request, or loses power as soon
+ * as it has acknowledged it.
  */
 export function deleteRecords(world: World, admin: ClusterClient): void {
   const { topic, partition, history } = world.someTarget()
   const offset = Math.floor(history.endSeen * world.random())
-  const failsOver = world.random() < 0.5
+  const failure = (['none', 'isolation', 'power'] as const)[Math.floor(world.random() * 3)]
   history.deletedBefore(offset)
   const deleted = async (): Promise<unknown> => {
     const address = await admin.leaderOf(topic, partition)
     if (address === null) return null
     admin.forget(topic)
+    const leader = world.hosts.find(({ hostName }) => hostName === address)
+    if (failure === 'isolation' && world.isInjectingFaults && leader !== undefined) isolate(world, leader)
     const response = await admin.call(address, 'DeleteRecords', 2, {
       timeoutMs: TIMEOUT_MS,
       topics: [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }],
@@ -117,16 +120,24 @@ export function deleteRecords(world: World, admin: ClusterClient): void {
     if (response.topics[0]?.partitions[0]?.errorCode !== 0) return response
     history.deletionAcknowledged(offset)
     world.counted('a deletion of records is acknowledged')
-    const leader = world.hosts.find(({ hostName }) => hostName === address)
-    if (failsOver && world.isInjectingFaults && leader !== undefined) {
+    if (failure === 'power' && world.isInjectingFaults && leader !== undefined) {
       leader.cutPower()
-      admin.process.setTimer(world.random() * RESTART_MS_MAX, () => {
+      admin.process.setTimer(world.random() * ABSENCE_MS_MAX, () => {
         if (leader.state === 'down') leader.start()
       })
     }
     return response
   }
   void asked(deleted(), world)
+}
+
+/** Drops what a broker sends to the other brokers, for long enough that they elect other leaders. */
+function isolate({ hosts, network, admin }: World, host: BrokerHost): void {
+  const others = hosts.filter((other) => other !== host)
+  for (const { name } of others) network.cut(host.name, name)
+  admin.process.setTimer(ABSENCE_MS_MAX, () => {
+    for (const { name } of others) network.heal(host.name, name)
+  })
 }
 
 async function asked(answer: Promise<unknown>, world: World): Promise<void> {

@@ -40,13 +40,13 @@ const WRITTEN = 'const held = { ...this.#log.held(), offset: this.#log.endOffset
 export const SIM_MUTANTS: readonly SimMutant[] = [
   mutant(
     'what is written counts as committed before most disks have synced it',
-    { seed: 1, options: { only: 'power cut' } },
+    { seed: 1, options: { only: 'in vain,power cut of all', minutes: 0.5, faults: 12 } },
     edit('src/raft/following.js', HELD, WRITTEN),
     edit('src/raft/leadership.js', HELD, WRITTEN),
   ),
   mutant(
     'producers are remembered by batches that were cut off the log',
-    { seed: 1, options: { only: 'isolate,cut one way,ambush of leaders' } },
+    { seed: 1, options: { only: 'isolate,cut one way', workloads: 'transactions' } },
     edit('src/storage/log/log-replica.js', 'await this.#restore();', ''),
   ),
   mutant(
@@ -61,7 +61,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   ),
   mutant(
     'a new coordinator does not go on with transactions that were decided',
-    { seed: 1, options: { only: 'kill,isolate,slow', workloads: 'transactions' } },
+    { seed: 2, options: { only: 'kill,isolate,slow', workloads: 'transactions' } },
     edit(
       'src/broker/coordinator/transactions/transaction-machine.js',
       'of this.#records)\n            if (isDecided(record))',
@@ -75,7 +75,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   ),
   mutant(
     'consumers read what most replicas may not have yet',
-    { seed: 1, options: { only: 'cut one way' } },
+    { seed: 2, options: { only: 'cut one way' } },
     edit('src/broker/partition/partition.js', ': this.replica.readEnd(isolation);', ': this.log.endOffset;'),
   ),
   mutant(
@@ -95,7 +95,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   ),
   mutant(
     'a replica is deleted as soon as its move is called off',
-    { seed: 1, options: { only: 'called off' } },
+    { seed: 4, options: { only: 'called off' } },
     edit('src/broker/metadata/partition-image.js', ', ...learners]', ']'),
   ),
   mutant(
@@ -135,7 +135,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   ),
   mutant(
     'DeleteRecords is acknowledged before a quorum has the new log start',
-    { seed: 1, options: { only: 'deletion of records', minutes: 0.5 }, symptom: /were deleted/ },
+    { seed: 5, options: { only: 'deletion of records', minutes: 0.5 }, symptom: /were deleted/ },
     edit('src/broker/partition/leader-log-start.js', 'this.#replicatedOffset(scope) >= startOffset', 'true'),
   ),
   mutant(
@@ -159,7 +159,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   ),
   mutant(
     'a lost segment goes unnoticed',
-    { seed: 1, options: { workloads: 'compaction', disks: 'damage', only: 'damaged records', faults: 10 } },
+    { seed: 2, options: { workloads: 'compaction', disks: 'damage', only: 'damaged records', faults: 10 } },
     edit('src/storage/log/segment.js', 'this.missingFrom = found.endOffset;', ';'),
   ),
   mutant(
@@ -169,7 +169,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   ),
   mutant(
     'the metadata voters ignore racks',
-    { seed: 1, options: { brokers: 4, episode: 'rack-down', minutes: 0 }, symptom: /rack-down: / },
+    { seed: 2, options: { brokers: 4, episode: 'rack-down', minutes: 0 }, symptom: /rack-down: / },
     edit(
       'src/broker/metadata/metadata-voters.js',
       'brokers.get(nodeOfReplica(id))?.rack ?? nodeOfReplica(id)',

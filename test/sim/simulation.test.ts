@@ -25,7 +25,9 @@ describe('a simulated cluster', () => {
   ])(
     'keeps its promises while brokers fail (seed %i, with %s)',
     async (seed, hosts) => {
-      expect((await simulate(scenarioOf(seed, { hosts, ...OPTIONS }))).acknowledged).toBeGreaterThan(0)
+      expect(
+        (await simulate(scenarioOf(seed, { hosts, workloads: [], ...OPTIONS }))).acknowledged,
+      ).toBeGreaterThan(0)
     },
     60_000,
   )
