@@ -31,23 +31,15 @@ export const nodeNetwork: Network = {
     ),
 }
 
-/** The network of this machine with TLS, which is closed with the listener. Both ends show a certificate. */
+/** The network of this machine with TLS. Both ends show a certificate. `encryption` outlives each listener, so the caller closes it. */
 export function encryptedNetwork(encryption: MutualEncryption): Network {
   return {
-    async listen(host, port, onWire) {
-      const listener = await listenFor(host, port, (accepted) =>
+    listen: (host, port, onWire) =>
+      listenFor(host, port, (accepted) =>
         encryption.welcome(accepted, (client) => {
           if (client !== null) onWire(new SocketWire(() => client.socket))
         }),
-      )
-      return {
-        port: listener.port,
-        async close() {
-          encryption.close()
-          await listener.close()
-        },
-      }
-    },
+      ),
     connect(host, port, timeoutMs) {
       const socket = encryption.dial({ ...SOCKET_OPTIONS, host, port })
       return connected(new SocketWire(() => socket), 'secureConnect', { host, port, timeoutMs })

@@ -7,13 +7,15 @@ import { join } from 'node:path'
 import { connect } from 'node:tls'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
 import type { KeyPair } from '../../bin/certificates.ts'
+import { ManualEnvironment } from '../../src/base/environment.ts'
 import { ERROR_CODES } from '../../src/protocol/error-codes.ts'
+import { freePorts } from '../support/free-ports.ts'
 import { keptLog } from '../support/kept-log.ts'
 import { MemoryBroker } from '../support/memory-broker.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { testDirectory } from '../support/test-directory.ts'
 import { type TlsMaterial, tlsMaterial } from '../support/tls-material.ts'
-import { nextTurn } from '../support/turns.ts'
+import { advanceUntilSettled, nextTurn, until } from '../support/turns.ts'
 
 let material: TlsMaterial
 let certificates: Readonly<Record<string, string>>
@@ -107,6 +109,28 @@ it('brokers find each other over TLS, and no stranger gets in', async () => {
   expect(first!.lines.join('\n')).toMatch(
     /plaintext to a TLS listener.*listener=PEER[\s\S]*handshake failed.*listener=PEER/,
   )
+})
+
+it('the broker that creates a cluster reloads its peer certificate', async () => {
+  const path = join(testDirectory(), 'peer.pem')
+  writeFileSync(path, material.server.key + material.server.certificate)
+  const environment = new ManualEnvironment({ wallMs: Date.now() })
+  const { logger, lines } = keptLog('error')
+  const settings = {
+    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,PEER:SSL',
+    'ssl.keystore.location': path,
+    'ssl.truststore.type': 'PEM',
+    'ssl.truststore.certificates': material.authority.certificate,
+    // With a fixed port, the broker opens and closes a temporary listener first.
+    'peer.listener': `127.0.0.1:${(await freePorts(1))[0]}`,
+  }
+  const broker = await advanceUntilSettled(environment, MemoryBroker.start(settings, { environment, logger }))
+  onTestFinished(() => advanceUntilSettled(environment, broker.stop()))
+  writeFileSync(path, 'not a certificate')
+  await until(() => lines.some((line) => /failed to reload TLS.*PEER/.test(line)), {
+    environment,
+    stepMs: 500,
+  })
 })
 
 it.each(['PLAINTEXT', 'SSL'])(

@@ -82,10 +82,12 @@ export class Broker {
   readonly #parts: Parts
   readonly #failureCallbacks: ((error: Error) => void)[] = []
   #failure: Error | null = null
+  readonly #peerGate: TlsGate | null
   #limitPorts: LimitPorts | null = null
   #closing: Promise<void> | null = null
 
-  private constructor(parts: Parts) {
+  private constructor(parts: Parts, peerGate: TlsGate | null) {
+    this.#peerGate = peerGate
     this.#parts = parts
     parts.directory.onFailure = (error) => {
       parts.settings.logger.error('data directory failed, shutting down', {
@@ -129,7 +131,7 @@ export class Broker {
       if (gate !== null) settings = { ...metered, encryptedNetwork: encryptedNetwork(gate) }
       const identity = await identityOf(settings)
       const options = settings.options.withNodeId(identity.nodeId)
-      broker = new Broker(await open({ ...settings, options }, observation, identity))
+      broker = new Broker(await open({ ...settings, options }, observation, identity), gate)
     } catch (error) {
       gate?.close()
       await observation?.close()
@@ -244,6 +246,7 @@ export class Broker {
     await Promise.all([compactor.close(), batchThreads.close(), scrubber.close()])
     registry.close()
     await this.#parts.member?.close()
+    this.#peerGate?.close()
     quotas.clients.cluster.close()
     try {
       await directory.close()
