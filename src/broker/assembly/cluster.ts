@@ -27,10 +27,8 @@ export async function identityOf(settings: BrokerSettings): Promise<BrokerIdenti
   const network = settings.encryptedNetwork ?? settings.network ?? nodeNetwork
   await rejectIfMarked(fileSystem, options.dataDirectory)
   const isMember = await hasMetadataLog(fileSystem, options.dataDirectory)
-  if (isMember) {
-    await refuseWithoutJournal(settings)
-    await checkCluster({ options, environment, network, fileSystem })
-  }
+  await refuseWithoutJournal(settings, isMember)
+  if (isMember) await checkCluster({ options, environment, network, fileSystem })
   // The default broker starts without this delay. If a claim arrives later, its ClaimReceiver stops it.
   const listensForClaims = hasFixedPeerPort(options) && settings.mayBeAlone !== true
   return identify({ options, environment, logger, network, fileSystem, isMember, listensForClaims })
@@ -49,36 +47,42 @@ function isPeerPortAuthenticated(options: BrokerOptions): boolean {
 export function receiveClaims(
   { options, environment, logger, fileSystem = nodeFileSystem }: BrokerSettings,
   { member, isFounder }: { readonly member: ClusterMember | null; readonly isFounder: boolean },
-  { image }: MetadataNode,
+  metadata: MetadataNode,
 ): ClaimReceiver | null {
   if (member === null || !hasFixedPeerPort(options)) return null
+  const { image } = metadata
+  // A cluster that shrinks to one broker is not new again: the removed brokers would stop it with their claims.
+  let isNewAndAlone = isFounder && image.brokers.size === 1
+  metadata.subscribe(() => {
+    isNewAndAlone &&= image.brokers.size === 1
+  })
   return new ClaimReceiver({
     ...{ fileSystem, environment, logger },
     peers: member.peers,
     clusterId: image.clusterId,
     dataDirectory: options.dataDirectory,
     isAuthenticated: isPeerPortAuthenticated(options),
-    isNewAndAlone: () => isFounder && image.brokers.size === 1,
+    isNewAndAlone: () => isNewAndAlone,
   })
 }
 
 /**
  * Whether the directory has a metadata log. One that was being made when the first start ended is none, and is taken away: its broker
- * would believe that it is a cluster by itself.
+ * would believe that it is a cluster by itself. A log that the journal lists counts even if its directory is missing.
  */
 async function hasMetadataLog(fileSystem: FileSystem, dataDirectory: string): Promise<boolean> {
   const path = `${dataDirectory}/${METADATA_TOPIC}-0`
-  if ((await fileSystem.stat(path)) === null) return false
-  const names = await fileSystem.list(path)
+  const exists = (await fileSystem.stat(path)) !== null
+  const names = exists ? await fileSystem.list(path) : []
   // Only the journal knows of a log that has no file yet; where it is gone altogether that is another matter.
   if (
     names.some((name) => name.endsWith('.log')) ||
     (await fileSystem.stat(`${dataDirectory}/${JOURNAL_NAME}`)) === null
   )
-    return true
+    return exists
   const { groups } = await loadJournal(fileSystem, dataDirectory)
   for (const { topic } of groups.values()) if (topic === METADATA_TOPIC) return true
-  await fileSystem.removeDirectory(path)
+  if (exists) await fileSystem.removeDirectory(path)
   return false
 }
 
@@ -86,20 +90,19 @@ async function hasMetadataLog(fileSystem: FileSystem, dataDirectory: string): Pr
  * R-1: a broker of a cluster whose journal is gone has forgotten its votes, and what it has told others that it holds. Its logs are not
  * taken up as those that come from elsewhere are: each would believe that it is the only copy. @throws StorageError
  */
-async function refuseWithoutJournal({
-  options,
-  logger,
-  fileSystem = nodeFileSystem,
-}: BrokerSettings): Promise<void> {
+async function refuseWithoutJournal(
+  { options, logger, fileSystem = nodeFileSystem }: BrokerSettings,
+  isMember: boolean,
+): Promise<void> {
   const { dataDirectory } = options
+  const { members } = await AddressBook.open(fileSystem, dataDirectory, logger)
+  if (members.length === 0) return
   const names = await fileSystem.list(dataDirectory)
-  // An empty file counts as missing.
+  // An empty file counts as missing, except on a broker that stopped while it was joining.
   for (const name of names.filter(
     (one) => one.startsWith(JOURNAL_NAME) || one.startsWith(JOURNAL_SNAPSHOT_NAME),
   ))
-    if ((await fileSystem.stat(`${dataDirectory}/${name}`))?.byteLength) return
-  const { members } = await AddressBook.open(fileSystem, dataDirectory, logger)
-  if (members.length === 0) return
+    if (!isMember || (await fileSystem.stat(`${dataDirectory}/${name}`))?.byteLength) return
   throw new StorageError(
     'corrupt',
     `${dataDirectory}/${JOURNAL_NAME}`,

@@ -70,9 +70,11 @@ export async function openMetadata(
     const registered = metadata.register({ endpoints: [], peerAddress: member?.address ?? null })
     await (member === null ? registered : Promise.race([registered, member.membershipEnded]))
     const others = () => [...metadata.image.brokers.keys()].filter((id) => id !== options.nodeId)
-    await clock.follow(member === null ? () => [] : others)
+    const isFenced = (id: number) => metadata.image.brokers.get(id)?.isFenced === true
+    await clock.follow(member === null ? () => [] : others, isFenced)
     // The image may be any old one then, by which nothing may be opened or deleted.
     if (directory.health.failure !== null) throw directory.health.failure
+    member?.forgetUnregistered()
   } catch (error) {
     metadata.close()
     throw error

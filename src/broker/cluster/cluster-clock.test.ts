@@ -3,7 +3,7 @@ import { keptLog } from '../../../test/support/kept-log.ts'
 import { SkewedEnvironment } from '../../../test/support/skewed-environment.ts'
 import { promisesSettled } from '../../../test/support/turns.ts'
 import { expiryMs, latestWallMs, ManualEnvironment } from '../../base/environment.ts'
-import { unreachable } from '../peers/peer-requests.ts'
+import { PeerRequestError, unreachable } from '../peers/peer-requests.ts'
 import { ClusterClock } from './cluster-clock.ts'
 
 const DAY_MS = 86_400_000
@@ -26,7 +26,10 @@ async function cluster(...skewDays: readonly (number | null)[]) {
     })
     const others = [...skewDays.keys()].filter((other) => other !== node)
     for (const other of others) void clock.sample(other)
-    await clock.follow(() => others)
+    await clock.follow(
+      () => others,
+      (other) => skewDays[other] === null,
+    )
   }
   const poll = async (ms = 2000) => {
     time.advance(ms)
@@ -40,6 +43,14 @@ async function cluster(...skewDays: readonly (number | null)[]) {
     brokers,
     start,
     poll,
+    /** Makes the next request to a broker time out. */
+    stall: (node: number) => {
+      const handler = handlers.get(node)!
+      handlers.set(node, () => {
+        handlers.set(node, handler)
+        return Promise.reject(new PeerRequestError('timed-out', 'timed out'))
+      })
+    },
     disconnect: (node: number) => handlers.delete(node),
     set: (node: number, days: number) => {
       brokers[node]!.system.skewMs = days * DAY_MS
@@ -135,4 +146,33 @@ it('expires nothing before a majority has confirmed the clock', async () => {
   await start(2, 30)
   await poll()
   expect(expiries()).toEqual([30, 30, 30])
+})
+
+it('does not start on a wrong clock because the first samples timed out', async () => {
+  const { start, stall, times } = await cluster(0, 0, 0)
+  stall(0)
+  stall(1)
+  await start(2, 30)
+  expect(times()).toEqual([0, 0, 0])
+})
+
+it.each([[[0, null]], [[0, 0, null, null, null]]])(
+  'resumes expiry an hour after a start without the fenced brokers: %j',
+  async (skewDays) => {
+    const { poll, set, times, expiries, problems } = await cluster(...skewDays)
+    await poll(3_500_000)
+    expect(expiries()[0]).toBe(PAUSED)
+    await poll(200_000)
+    await poll()
+    expect([expiries()[0], problems()[0]]).toEqual([0, null])
+    set(0, 30)
+    expect([times()[0], expiries()[0]]).toEqual([0, PAUSED])
+  },
+)
+
+it('never trusts one of two running brokers whose clocks disagree', async () => {
+  const { poll, expiries } = await cluster(0, 30, null)
+  await poll(3_700_000)
+  await poll()
+  expect(expiries()).toEqual([PAUSED, PAUSED])
 })

@@ -14,6 +14,8 @@ const POLL_MS = 2_000
 const ROUND_TRIP_MS_MAX = 2_000
 /** How long the clock of an unreachable broker still counts. */
 const SAMPLE_AGE_MS_MAX = 3_600_000
+/** How often a starting broker samples the other clocks before it goes on without the cluster time. */
+const START_ROUNDS_MAX = 5
 /** How long the cluster time may be unknown before that is reported. It is normal during startup. */
 const UNKNOWN_MS_MAX = 60_000
 const REPORT_AGAIN_MS = 600_000
@@ -60,6 +62,7 @@ export class ClusterClock {
   #peers: ClockPeers | null = null
   /** Lists the other registered brokers. null: the metadata is not loaded yet. */
   #others: (() => readonly number[]) | null = null
+  #isFenced: (node: number) => boolean = () => false
   #systemOriginMs = Number.NaN
   /** null: neither this broker nor a peer has seen a majority since it started. */
   #clusterOriginMs: number | null = null
@@ -98,15 +101,20 @@ export class ClusterClock {
   }
 
   /**
-   * Sets the source of the other registered brokers. If the cluster time is not known yet, waits for the pending
-   * samples, so that coordinators and services do not start on an unchecked clock.
+   * Sets the source of the other registered brokers. If the cluster time is not known yet, samples their
+   * clocks, so that coordinators and services do not start on an unchecked clock.
    */
-  async follow(others: () => readonly number[]): Promise<void> {
+  async follow(others: () => readonly number[], isFenced: (node: number) => boolean): Promise<void> {
     this.#others = others
+    this.#isFenced = isFenced
     this.#followedMs = this.#system.monotonicMs()
     this.#evaluate()
-    while (this.#clusterOriginMs === null && this.#requests.size > 0)
-      await Promise.race(this.#requests.values())
+    // A sample can time out while a broker is busy, which is common during startup.
+    for (let round = 0; round < START_ROUNDS_MAX && this.#clusterOriginMs === null; round++) {
+      for (const node of others()) void this.sample(node)
+      while (this.#clusterOriginMs === null && this.#requests.size > 0)
+        await Promise.race(this.#requests.values())
+    }
   }
 
   /** Reads the clock of another broker. Resolves when that has succeeded or failed. */
@@ -178,7 +186,8 @@ export class ClusterClock {
     const knownMs = this.#clusterOriginMs
     // The margin is halved on the way back, so that a clock at the limit does not switch back and forth.
     const marginMs = this.#isSystemRight || knownMs === null ? SKEW_MS_MAX : SKEW_MS_MAX / 2
-    const agreedMs = others === undefined ? null : majorityOrigin(origins, others.length + 1, marginMs)
+    const agreedMs =
+      others === undefined ? null : majorityOrigin(origins, this.#countedBrokers(others, oldestMs), marginMs)
     const reportedMs = samples.find(({ clusterOriginMs }) => clusterOriginMs !== null)?.clusterOriginMs
     const clusterMs = agreedMs ?? knownMs ?? reportedMs ?? null
     const isNoise = knownMs !== null && clusterMs !== null && Math.abs(clusterMs - knownMs) < STEP_MS_MIN
@@ -188,6 +197,17 @@ export class ClusterClock {
     const skews = origins.map((ms) => Math.round(ms - ownMs)).filter((ms) => Math.abs(ms) > SKEW_MS_MAX)
     this.#earliestSkewMs = Math.min(0, ...skews)
     this.#latestSkewMs = Math.max(0, ...skews)
+  }
+
+  /**
+   * The number of brokers of which a majority must agree. A broker that has had no cluster time for an hour leaves out
+   * the fenced brokers that it has not reached in that hour. Otherwise they would stop retention until they return.
+   */
+  #countedBrokers(others: readonly number[], oldestMs: number): number {
+    if (this.#clusterOriginMs !== null) return others.length + 1
+    const isGone = (node: number): boolean =>
+      this.#isFenced(node) && Math.max(this.#followedMs, this.#samples.get(node)?.takenMs ?? 0) < oldestMs
+    return others.filter((node) => !isGone(node)).length + 1
   }
 
   async #request(node: number): Promise<void> {

@@ -256,10 +256,18 @@ export class ClusterMember {
   #changed(change: MetadataChange): void {
     if (change.kind === 'broker-registered') this.#meet(change.broker)
     else if (change.kind === 'features-finalised') this.peers.judgeAgain()
-    else if (change.kind === 'broker-unregistered') {
-      this.peers.forget(change.broker.id)
-      this.#setting.addresses.forget(change.broker.id)
-    }
+    else if (change.kind === 'broker-unregistered') this.#forget(change.broker.id)
+  }
+
+  /** Forgets the brokers that were unregistered while this one was offline. Call it after registration, when the image is current. */
+  forgetUnregistered(): void {
+    const { brokers } = this.#metadata!.image
+    for (const { id } of this.#setting.addresses.members) if (!brokers.has(id)) this.#forget(id)
+  }
+
+  #forget(id: number): void {
+    this.peers.forget(id)
+    this.#setting.addresses.forget(id)
   }
 
   #meet({ id, peerAddress }: BrokerImage): void {

@@ -12,6 +12,7 @@ export async function knownBrokers({ log }: Partition): Promise<Member[]> {
   const members = new Map<number, Member>()
   const visitor = {
     event: (event: ReturnType<typeof metadataEventCodec.decode>) => {
+      if (event?.kind === 'broker-unregistered') members.delete(event.brokerId)
       if (event?.kind !== 'broker-registered') return
       const { id, peerAddress } = event.broker
       if (peerAddress !== null) members.set(id, { id, ...peerAddress })
