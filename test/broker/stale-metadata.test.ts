@@ -1,6 +1,8 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { ZERO_UUID } from '../../src/base/uuid.ts'
 import type { MetadataFollower } from '../../src/broker/cluster/metadata-follower.ts'
 import { delayed } from '../../src/extensions/delayed/system.ts'
+import { type ErrorName, errorName } from '../../src/protocol/error-codes.ts'
 import { defaultCreateTopicsRequestTopic } from '../../src/protocol/generated/topics.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import { batchOf, offsetAt, produce } from '../support/data-requests.ts'
@@ -113,6 +115,41 @@ describe('a transaction coordinator with stale metadata', () => {
     expect(await cluster.done(recordsOf(controller.client, topic, index))).toHaveLength(2)
   })
 
+  it('writes the marker to the successor of a topic that the transaction also wrote to', async () => {
+    await createOn(stale, 'both')
+    const producer = await producerOf('both')
+    await eventually(async () => (await producer.write('both', 0, { version: 12 })).error, 'NONE')
+    follower.pause()
+    await recreateOnController('both')
+    const writer = new TransactionalClient(controller.client, producer.transactionalId)
+    const said = { ...producer.producer, version: 12 }
+    await eventually(async () => (await writer.write('both', 0, said)).error, 'NONE')
+    expect((await cluster.done(producer.end(true, { version: 5 }))).error).toBe('NONE')
+    await cluster.pass(300)
+    follower.resume()
+    await eventually(() => producer.state(), 'CompleteCommit')
+    expect(await cluster.done(recordsOf(controller.client, 'both'))).toHaveLength(2)
+  })
+
+  it('does not end a transaction that began while an earlier marker waited for the barrier', async () => {
+    await createOn(stale, 'late')
+    const producer = await producerOf('late')
+    await eventually(async () => (await producer.addPartitions({ late: [0] }))[0], 'NONE')
+    follower.pause()
+    await alter('late', 'retention.ms', '-1')
+    const marker = {
+      ...producer.producer,
+      ...{ transactionResult: true, coordinatorEpoch: 0, transactionVersion: 0 },
+      topics: [{ name: 'late', partitionIndexes: [0] }],
+    }
+    const written = (await stale.broker.connect()).call('WriteTxnMarkers', 1, { markers: [marker] })
+    await cluster.pass(50)
+    expect((await cluster.done(producer.write('late', 0))).error).toBe('NONE')
+    follower.resume()
+    await cluster.done(written)
+    expect(await cluster.done(recordsOf(stale.client, 'late'))).toHaveLength(1)
+  })
+
   it('completes a transaction whose topic was deleted', async () => {
     await createOn(controller, 'deleted')
     const producer = await producerOf('deleted')
@@ -124,32 +161,52 @@ describe('a transaction coordinator with stale metadata', () => {
   })
 })
 
-it('a group coordinator with stale metadata does not return the offset of a replaced topic', async () => {
-  await createOn(stale, 'read')
-  const groupId = await keyOfStale(0, 'group')
-  const partitions = [
-    { partitionIndex: 0, committedOffset: 7, committedLeaderEpoch: -1, committedMetadata: '' },
-  ]
-  const commit = {
-    ...{ groupId, generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null, retentionTimeMs: -1 },
-    topics: [{ name: 'read', topicId: '\0'.repeat(16) as never, partitions }],
-  }
-  const fetch = async (): Promise<number | 'rejected'> => {
-    const topics = [{ name: 'read', partitionIndexes: [0] }]
-    const response = await stale.client.call('OffsetFetch', 7, {
-      groupId,
-      topics,
-      groups: [],
-      requireStable: false,
+describe('a group coordinator with stale metadata', () => {
+  let groupId: string
+
+  beforeEach(async () => {
+    await createOn(stale, 'read')
+    groupId = await keyOfStale(0, 'group')
+    await eventually(() => commit(7), 'NONE')
+  })
+
+  async function commit(committedOffset: number): Promise<ErrorName> {
+    const partition = { partitionIndex: 0, committedOffset, committedLeaderEpoch: -1, committedMetadata: '' }
+    const { topics } = await stale.client.call('OffsetCommit', 8, {
+      ...{ groupId, generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null, retentionTimeMs: -1 },
+      topics: [{ name: 'read', topicId: ZERO_UUID, partitions: [partition] }],
     })
+    return errorName(topics[0]!.partitions[0]!.errorCode)
+  }
+
+  async function fetch(name = 'read'): Promise<number | 'rejected'> {
+    const request = { groupId, topics: [{ name, partitionIndexes: [0] }], groups: [], requireStable: false }
+    const response = await stale.client.call('OffsetFetch', 7, request)
     return response.errorCode === 0 ? response.topics[0]!.partitions[0]!.committedOffset : 'rejected'
   }
-  await eventually(() => stale.client.call('OffsetCommit', 8, commit).then(fetch), 7)
-  follower.pause()
-  await recreateOnController('read')
-  expect(await cluster.done(fetch())).toBe('rejected')
-  follower.resume()
-  await eventually(fetch, -1)
+
+  it('does not return the offset of a replaced topic, but reports that an offset is missing', async () => {
+    follower.pause()
+    await recreateOnController('read')
+    expect(await cluster.done(fetch())).toBe('rejected')
+    expect(await cluster.done(fetch('unread'))).toBe(-1)
+    follower.resume()
+    await eventually(fetch, -1)
+  })
+
+  it('does not acknowledge a commit that it stored for the predecessor of a topic', async () => {
+    const { transactionalId, producer } = await producerOf('reader')
+    const other = new TransactionalClient(await stale.broker.connect(), transactionalId)
+    follower.pause()
+    await recreateOnController('read')
+    const commits = [commit(9), other.commitOffset(groupId, 'read', 9, { ...producer, version: 5 })]
+    await cluster.pass(100)
+    follower.resume()
+    const errors = await cluster.done(Promise.all(commits))
+    expect(errors).toEqual(['COORDINATOR_NOT_AVAILABLE', 'COORDINATOR_NOT_AVAILABLE'])
+    expect(await cluster.done(commit(9))).toBe('NONE')
+    expect(await cluster.done(fetch())).toBe(9)
+  })
 })
 
 it('a broker with stale metadata does not apply a retention limit that has been raised', async () => {

@@ -88,6 +88,7 @@ function refusing(refused: Refusal) {
   const transactions = new TransactionCoordinator({
     ...common,
     targets: new TransactionPartitions(registry, groups, null, barrier),
+    topics: { idOf: () => ZERO_UUID, hasId: () => true, passBarrier: async () => true },
     config: TRANSACTION_CONFIG_DEFAULTS,
     verifies: () => true,
     nextProducerId: () => Promise.resolve(null),

@@ -1,3 +1,4 @@
+import type { Uuid } from '../../base/uuid.ts'
 import type { LeaderCalls } from '../cluster/leader-calls.ts'
 import { GroupCoordinator } from '../coordinator/group-coordinator.ts'
 import { GROUP_CONFIG_DEFAULTS, type GroupConfig } from '../coordinator/groups/group-config.ts'
@@ -45,12 +46,10 @@ export async function openCoordinators(
     localTopics,
     calls: null,
   })
+  const topics = knownTopicsOf(metadata)
   const coordinator = new GroupCoordinator({
     topic: offsetsTopic,
-    topics: {
-      idOf: (name) => metadata.image.topics.get(name)?.id ?? null,
-      passBarrier: () => metadata.barrier.pass(),
-    },
+    topics,
     config: groupConfigOf(options),
     environment,
     logger,
@@ -73,6 +72,7 @@ export async function openCoordinators(
   const transactions = new TransactionCoordinator({
     topic: transactionTopic,
     targets,
+    topics,
     config: transactionConfigOf(options),
     verifies: () => {
       const name = 'transaction.partition.verification.enable'
@@ -88,6 +88,14 @@ export async function openCoordinators(
   })
   await transactionTopic.serve(transactions.host)
   return { coordinator, transactions, targets, producerIds }
+}
+
+function knownTopicsOf({ image, barrier }: MetadataNode) {
+  return {
+    idOf: (name: string) => image.topics.get(name)?.id ?? null,
+    hasId: (topicId: Uuid) => image.topicsById.has(topicId),
+    passBarrier: () => barrier.pass(),
+  }
 }
 
 function transactionConfigOf(options: BrokerOptions): TransactionConfig {

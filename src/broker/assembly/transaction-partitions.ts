@@ -42,7 +42,9 @@ export class TransactionPartitions implements MarkerTargets {
   }
 
   async write(topic: string, index: number, marker: TransactionMarker): Promise<ErrorName> {
-    const asked = this.#calls?.ask(MARKER, topic, index, marker) ?? null
+    // The ID keeps a stale leader from writing the marker to the topic's predecessor.
+    const topicId = this.#registry.image?.topics.get(topic)?.id ?? null
+    const asked = this.#calls?.ask(MARKER, topic, index, marker, topicId) ?? null
     if (asked === null) return this.#writeHere(topic, index, marker)
     return ((await asked) as ErrorName | undefined) ?? 'NOT_LEADER_OR_FOLLOWER'
   }
@@ -66,6 +68,9 @@ export class TransactionPartitions implements MarkerTargets {
     }
     const isExpected = partition.producers.hasOpenTransaction(marker.producerId)
     if (!isExpected && !(await this.#isCurrent(partition))) return 'NOT_LEADER_OR_FOLLOWER'
+    // A transaction that began during the barrier may be a later one, which this marker must not end.
+    if (!isExpected && partition.producers.hasOpenTransaction(marker.producerId))
+      return 'NOT_LEADER_OR_FOLLOWER'
     const appended = partition.appendMarker(marker)
     if (!('endOffset' in appended)) return errorName(appended.errorCode)
     return new Promise((resolve) => {

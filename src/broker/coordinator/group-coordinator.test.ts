@@ -4,16 +4,20 @@ import { MemoryMachineLog } from '../../../test/support/memory-machine-log.ts'
 import { nextTurn } from '../../../test/support/turns.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
-import { ZERO_UUID } from '../../base/uuid.ts'
+import { type Uuid, ZERO_UUID } from '../../base/uuid.ts'
 import { LogLackError } from '../../machine/machine-log.ts'
 import { GroupCoordinator } from './group-coordinator.ts'
 import { GROUP_CONFIG_DEFAULTS } from './groups/group-config.ts'
 
-function coordinated(partitionCount = 3) {
+const OLD_ID = 'the-old-topic-id' as Uuid
+const NEW_ID = 'the-new-topic-id' as Uuid
+const FETCH_ALL = { kind: 'fetch-offsets', groupId: 'g', topics: null, requireStable: false } as const
+
+function coordinated(partitionCount = 3, topics = { idOf: () => ZERO_UUID, passBarrier: async () => true }) {
   const environment = new ManualEnvironment()
   const coordinator = new GroupCoordinator({
     topic: { ensure: () => Promise.resolve(true), partitionCount: () => partitionCount },
-    topics: { idOf: () => ZERO_UUID, passBarrier: async () => true },
+    topics,
     config: GROUP_CONFIG_DEFAULTS,
     environment,
     logger: silentLogger,
@@ -188,4 +192,50 @@ test('members are given up when their connection is gone, and what they kept wit
   leave()
   expect(await parked).toMatchObject({ error: 'UNKNOWN_MEMBER_ID' })
   expect(coordinator.memory.all.usedBytes).toBe(keptBytes)
+})
+
+test('an offset with its own retention does not survive the re-creation of its topic', async () => {
+  const { coordinator } = coordinated(1, { idOf: () => NEW_ID, passBarrier: async () => true })
+  const log = new MemoryMachineLog()
+  await coordinator.host.lead(0, log)
+  const offsets = [offsetOf(0, 7, { topicId: OLD_ID }), offsetOf(1, 8, { topicId: NEW_ID })]
+  await coordinator.submit<'commit'>(commitOf({ offsets, retentionMs: 60_000 }))
+  await coordinator.host.lead(0, new MemoryMachineLog({ batches: log.batches }))
+  expect(await coordinator.fetchOffsets(FETCH_ALL)).toMatchObject({
+    topics: [{ partitions: [{ offset: 8 }] }],
+  })
+})
+
+test("a new coordinator with stale metadata does not overwrite the offset of a topic's successor", async () => {
+  let currentId = NEW_ID
+  const { coordinator } = coordinated(1, {
+    idOf: () => currentId,
+    passBarrier: async () => currentId === NEW_ID,
+  })
+  const log = new MemoryMachineLog()
+  await coordinator.host.lead(0, log)
+  await coordinator.submit<'commit'>(commitOf({ offsets: [offsetOf(0, 7, { topicId: NEW_ID })] }))
+  currentId = OLD_ID
+  await coordinator.host.lead(0, new MemoryMachineLog({ batches: log.batches }))
+  await coordinator.submit<'commit'>(commitOf({ offsets: [offsetOf(0, 8, { topicId: OLD_ID })] }))
+  currentId = NEW_ID
+  expect(await coordinator.fetchOffsets(FETCH_ALL)).toMatchObject({
+    topics: [{ partitions: [{ offset: 7 }] }],
+  })
+})
+
+test('commits do not wait for the read barrier while it keeps failing', async () => {
+  const attempts: ((isCurrent: boolean) => void)[] = []
+  const passBarrier = () => new Promise<boolean>((resolve) => attempts.push(resolve))
+  const { coordinator } = coordinated(1, { idOf: () => NEW_ID, passBarrier })
+  await coordinator.host.lead(0, new MemoryMachineLog())
+  const commit = () => coordinator.commitByName(commitOf({ offsets: [offsetOf(0, 7, { topicId: NEW_ID })] }))
+  const first = commit()
+  attempts[0]!(false)
+  expect([await first, await commit()]).toEqual([{ refused: 'unavailable' }, { refused: 'unavailable' }])
+  attempts[1]!(true)
+  await nextTurn()
+  const third = commit()
+  attempts[2]!(true)
+  expect(await third).toMatchObject({ errors: ['NONE'] })
 })

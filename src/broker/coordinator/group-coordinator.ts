@@ -14,6 +14,8 @@ import type { GroupConfig } from './groups/group-config.ts'
 import { GroupMachine } from './groups/group-machine.ts'
 import { GroupMemory } from './groups/group-memory.ts'
 import type {
+  CommitCommand,
+  CommitReply,
   DeletedTopics,
   DeleteGroupsReply,
   DescribeGroupsReply,
@@ -24,15 +26,9 @@ import type {
   GroupReply,
   GroupRequests,
   ListGroupsReply,
-  TopicIdOf,
+  TransactionalCommitCommand,
 } from './groups/group-types.ts'
-
-/** The topics in this broker's metadata image. */
-interface KnownTopics {
-  readonly idOf: TopicIdOf
-  /** See `ReadBarrier.pass`. */
-  passBarrier(): Promise<boolean>
-}
+import type { KnownTopics } from './known-topics.ts'
 
 interface GroupCoordinatorOptions {
   readonly topic: InternalTopic
@@ -53,6 +49,8 @@ interface GroupCoordinatorOptions {
 const DESCRIBED_AT_ONCE = 50
 const DELETED_AT_ONCE = 1
 const DELETION_RETRY_MS = 1_000
+/** Longer than one attempt of the read barrier, so that requests keep failing fast until an attempt succeeds. */
+const FAIL_FAST_MS = 2_500
 
 /** The group coordinator, for the partitions of __consumer_offsets that this broker leads: one machine each. */
 export class GroupCoordinator {
@@ -61,6 +59,7 @@ export class GroupCoordinator {
   readonly host: MachineHost<GroupCommand, GroupEvent, GroupReply, never, GroupMachine>
   /** The memory account of all groups, whichever partition they are in. */
   readonly memory: GroupMemory
+  #failFastUntilMs = 0
 
   constructor(options: GroupCoordinatorOptions) {
     const { config, topics, ...common } = options
@@ -73,6 +72,7 @@ export class GroupCoordinator {
       codec: groupCodec,
       begin: (_epoch, _runtime, partition) => {
         const machine = new GroupMachine(config, this.memory)
+        machine.mayHoldNewerTopics = true
         let isClosed = false
         const close = (): void => {
           isClosed = true
@@ -100,13 +100,52 @@ export class GroupCoordinator {
   }
 
   /**
+   * Commits offsets whose topic IDs come from this broker's metadata image. If the image is stale, an offset is stored for
+   * a topic's predecessor and deleted with it. So the commit is acknowledged only after a read barrier has confirmed the
+   * IDs. The barrier runs while the commit is replicated.
+   */
+  async commitByName(command: CommitCommand | TransactionalCommitCommand): Promise<CommitReply | Refused> {
+    const committed = this.submit<'commit' | 'transactional-commit'>(command)
+    const isCurrent = this.host.leads(command.groupId) && this.#passBarrier()
+    const reply = await committed
+    if ('refused' in reply || reply.error !== 'NONE') return reply
+    const isConfirmed =
+      (await isCurrent) && command.offsets.every(({ topic, topicId }) => this.#topics.idOf(topic) === topicId)
+    return isConfirmed ? reply : { refused: 'unavailable' }
+  }
+
+  /**
+   * Passes the read barrier for a client's request. Fails at once while the barrier keeps failing: waiting requests would
+   * delay the heartbeats behind them on the connection, and the members' sessions would expire.
+   */
+  #passBarrier(): Promise<boolean> | false {
+    const environment = this.#environment
+    const isFailing = environment.monotonicMs() < this.#failFastUntilMs
+    const passed = this.#topics.passBarrier().then((isCurrent) => {
+      this.#failFastUntilMs = isCurrent ? 0 : environment.monotonicMs() + FAIL_FAST_MS
+      return isCurrent
+    })
+    return isFailing ? false : passed
+  }
+
+  /**
    * Returns a group's committed offsets, without those of deleted topics. A consumer that resumed from the offset of a
-   * topic's predecessor would skip records, so the request is rejected unless the metadata is known to be current.
+   * topic's predecessor would skip records, so a request that finds a stored offset waits for a read barrier.
    */
   async fetchOffsets(command: FetchOffsetsCommand): Promise<FetchOffsetsReply | Refused> {
-    if (!this.host.leads(command.groupId)) return this.submit<'fetch-offsets'>(command)
-    if (!(await this.#topics.passBarrier())) return { refused: 'loading' }
-    return this.submit<'fetch-offsets'>({ ...command, topicIdOf: this.#topics.idOf })
+    const { idOf } = this.#topics
+    const usedIds = new Map<string, Uuid | null>()
+    const topicIdOf = (topic: string): Uuid | null => {
+      const id = idOf(topic)
+      usedIds.set(topic, id)
+      return id
+    }
+    // The machine decides synchronously, so `usedIds` is complete after this call.
+    const fetched = this.submit<'fetch-offsets'>({ ...command, topicIdOf })
+    if (usedIds.size === 0) return fetched
+    if (!(await this.#passBarrier())) return { refused: 'loading' }
+    if ([...usedIds].every(([topic, id]) => idOf(topic) === id)) return fetched
+    return this.submit<'fetch-offsets'>({ ...command, topicIdOf: idOf })
   }
 
   /** Every group of the partitions led here; refused where one of them can't say. */
@@ -155,10 +194,10 @@ export class GroupCoordinator {
       if (turn.isOver) await turn.next()
       if (isClosed()) return
     }
-    if (unknown.size === 0) return
-    while (!(await passBarrier()) && !isClosed())
+    while (unknown.size > 0 && !(await passBarrier()) && !isClosed())
       await new Promise<void>((resolve) => this.#environment.setTimer(DELETION_RETRY_MS, resolve))
-    if (isClosed()) return
+    machine.mayHoldNewerTopics = false
+    if (isClosed() || unknown.size === 0) return
     for (const [topic, ids] of unknown) {
       const currentId = idOf(topic)
       if (currentId !== null) for (const id of [currentId, ZERO_UUID]) ids.delete(id)

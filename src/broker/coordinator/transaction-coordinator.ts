@@ -1,11 +1,13 @@
 import { ByteAccount } from '../../base/byte-account.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import type { Uuid } from '../../base/uuid.ts'
 import type { Refused } from '../../machine/answers.ts'
 import { MachineHost } from '../../machine/host.ts'
 import type { InternalTopic } from '../../machine/internal-topic.ts'
 import type { Refusal } from '../../machine/machine.ts'
 import type { ErrorName } from '../../protocol/error-codes.ts'
+import type { KnownTopics } from './known-topics.ts'
 import { Completions, type MarkerTargets } from './transactions/completions.ts'
 import { transactionCodec } from './transactions/transaction-codec.ts'
 import type { TransactionConfig } from './transactions/transaction-config.ts'
@@ -29,6 +31,7 @@ import type {
 interface TransactionCoordinatorOptions {
   readonly topic: InternalTopic
   readonly targets: MarkerTargets
+  readonly topics: KnownTopics & { readonly hasId: (topicId: Uuid) => boolean }
   readonly config: TransactionConfig
   readonly environment: Environment
   readonly logger: Logger
@@ -64,7 +67,7 @@ export class TransactionCoordinator implements TransactionGate {
   readonly memory: ByteAccount
 
   constructor(options: TransactionCoordinatorOptions) {
-    const { topic, config, environment, logger, batchBytesMax, targets } = options
+    const { topic, config, environment, logger, batchBytesMax, targets, topics } = options
     this.#options = options
     this.memory = new ByteAccount(config.memoryBytesMax)
     this.host = new MachineHost({
@@ -75,14 +78,23 @@ export class TransactionCoordinator implements TransactionGate {
       logger,
       batchBytesMax,
       begin: (coordinatorEpoch, { submit }) => {
-        const machine = new TransactionMachine(config, this.memory)
+        const machine = new TransactionMachine(config, this.memory, topics.hasId)
         const finished = (effect: CompletionEffect) => tellFinished(effect, submit)
-        const completions = new Completions({ targets, environment, logger, coordinatorEpoch, finished })
+        const completions = new Completions({
+          targets,
+          topics,
+          environment,
+          logger,
+          coordinatorEpoch,
+          finished,
+        })
         const close = (): void => {
           completions.close()
           machine.close()
         }
-        return { machine, onEffect: (effect) => completions.begin(effect), close }
+        const onEffect = (effect: CompletionEffect) =>
+          completions.begin(effect, machine.needsBarrier(effect.transactionalId))
+        return { machine, onEffect, close }
       },
     })
   }
@@ -121,9 +133,9 @@ export class TransactionCoordinator implements TransactionGate {
   }
 
   async admit(write: TransactionWrite): Promise<AdmittedWrite> {
-    const { transactionalId, producerId, producerEpoch, partitions } = write
+    const { transactionalId, producerId, producerEpoch, partitions, topicIds } = write
     if (transactionalId === '') return { error: 'INVALID_REQUEST', missing: [] }
-    const command = { transactionalId, producerId, producerEpoch, partitions }
+    const command = { transactionalId, producerId, producerEpoch, partitions, topicIds }
     if (write.adds) {
       const reply = await this.submit<'add-partitions'>({
         kind: 'add-partitions',

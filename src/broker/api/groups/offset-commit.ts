@@ -5,7 +5,7 @@ import {
   defaultOffsetCommitResponse,
   type OffsetCommitRequestTopic,
 } from '../../../protocol/generated/index.ts'
-import type { OffsetToCommit } from '../../coordinator/groups/group-types.ts'
+import type { CommitCommand, OffsetToCommit } from '../../coordinator/groups/group-types.ts'
 import type { Handler } from '../../net/handler.ts'
 import type { GroupApiPorts, TopicNames } from './ports.ts'
 import { refusalCode } from './refusal-codes.ts'
@@ -43,9 +43,10 @@ export function offsetCommitHandler({
   topics,
 }: Pick<GroupApiPorts, 'coordinator' | 'topics'>): Handler<'OffsetCommit'> {
   return async (request, { apiVersion }) => {
-    const plan = planOf(request.topics, apiVersion >= TOPIC_IDS_SINCE, topics)
+    const byId = apiVersion >= TOPIC_IDS_SINCE
+    const plan = planOf(request.topics, byId, topics)
     if (plan.offsets.length > 0) {
-      const reply = await coordinator.submit<'commit'>({
+      const command: CommitCommand = {
         kind: 'commit',
         groupId: request.groupId,
         generation: request.generationIdOrMemberEpoch,
@@ -53,7 +54,8 @@ export function offsetCommitHandler({
         instanceId: request.groupInstanceId,
         retentionMs: request.retentionTimeMs,
         offsets: plan.offsets,
-      })
+      }
+      const reply = await (byId ? coordinator.submit<'commit'>(command) : coordinator.commitByName(command))
       plan.places.forEach((place, index) => {
         place.errorCode =
           'refused' in reply ? refusalCode(reply.refused) : codeOf(reply.errors[index]!, apiVersion)

@@ -77,7 +77,7 @@ async function commit(
     // What ended the transaction while the coordinator was asked must not be followed by its offsets.
     const isOpen = partition.producers.isInTransaction(producerId, producerEpoch)
     if (!isOpen && !partition.admissions.isValid(admission)) return ERROR_CODES.INVALID_TXN_STATE
-    const reply = await ports.groups.submit<'transactional-commit'>({
+    const reply = await ports.groups.commitByName({
       kind: 'transactional-commit',
       groupId: request.groupId,
       producerId,
@@ -106,6 +106,7 @@ async function admit(
     producerId,
     producerEpoch,
     partitions: [{ topic: OFFSETS_TOPIC, partitions: [partition.index] }],
+    topicIds: [partition.topicId],
     adds: apiVersion >= IMPLICIT_ADD_SINCE,
   })
   return missing.length > 0 ? 'TRANSACTION_ABORTABLE' : error

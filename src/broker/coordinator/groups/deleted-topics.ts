@@ -1,6 +1,6 @@
 import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
 import type { Group } from './group.ts'
-import type { CommittedOffset, DeletedTopics, TopicIdOf } from './group-types.ts'
+import type { CommittedOffset, DeletedTopics, OffsetToCommit, TopicIdOf } from './group-types.ts'
 
 /** Returns whether an offset was committed for the topic that has this name now. Without a topic ID, the name decides. */
 export function isOfCurrentTopic(topic: string, { topicId }: CommittedOffset, topicIdOf: TopicIdOf): boolean {
@@ -18,6 +18,16 @@ export function isOfDeletedTopic(
   const ids = deleted.get(topic)
   if (topicId !== ZERO_UUID) return ids?.has(topicId) === true
   return ids?.has(ZERO_UUID) === true && commitTimestampMs <= untilMs
+}
+
+/** Returns whether a commit would replace an offset of another topic with the same name. */
+export function replacesOtherTopic(
+  { offsets }: Group,
+  { topic, topicId, partition }: OffsetToCommit,
+): boolean {
+  for (const stored of offsets.allAt(topic, partition))
+    if (stored.topicId !== topicId && stored.topicId !== ZERO_UUID) return true
+  return false
 }
 
 /** Adds to `found` the topics for which a group has offsets and that `topicIdOf` does not know. */

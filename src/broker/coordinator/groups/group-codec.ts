@@ -1,3 +1,4 @@
+import { uuidFromString, uuidToString, ZERO_UUID } from '../../../base/uuid.ts'
 import type { EventCodec } from '../../../machine/machine.ts'
 import {
   defaultOffsetCommitValue,
@@ -13,6 +14,7 @@ import {
   writeOffsetCommitKey,
   writeOffsetCommitValue,
 } from '../../../protocol/generated/group-records.ts'
+import type { RecordHeader } from '../../../protocol/records.ts'
 import {
   decodeRecordKey,
   decodeVersioned,
@@ -27,6 +29,8 @@ const GROUP_VERSION = 3
 const OFFSET_VERSION = 4
 const OFFSET_VERSION_WITH_EXPIRY = 1
 const VALUE_VERSION_MAX = 4
+/** Version 1 has no field for the topic ID, so this record header holds it. Kafka ignores headers in this topic. */
+const TOPIC_ID_HEADER = 'topic-id'
 
 /**
  * Kafka's records of __consumer_offsets: OffsetCommit keys (type 1, and 0 of old logs) and GroupMetadata keys (type
@@ -40,20 +44,25 @@ export const groupCodec: EventCodec<GroupEvent> = {
         value: event.record === null ? null : encodeGroup(event.record),
       }
     }
-    const { groupId: group, topic, partition } = event
+    const { groupId: group, topic, partition, committed } = event
+    const key = encodeRecordKey(writeOffsetCommitKey, OFFSET_COMMIT_KEY_TYPE, { group, topic, partition })
+    if (committed === null) return { key, value: null }
+    const value = encodeOffset(committed)
+    if (committed.expireTimestampMs === -1 || committed.topicId === ZERO_UUID) return { key, value }
     return {
-      key: encodeRecordKey(writeOffsetCommitKey, OFFSET_COMMIT_KEY_TYPE, { group, topic, partition }),
-      value: event.committed === null ? null : encodeOffset(event.committed),
+      key,
+      value,
+      headers: [{ key: TOPIC_ID_HEADER, value: Buffer.from(uuidToString(committed.topicId)) }],
     }
   },
 
-  decode(key, value) {
+  decode(key, value, headers) {
     if (key === null) return null
     switch (prefixOf(key)) {
       case LEGACY_OFFSET_COMMIT_KEY_TYPE:
       case OFFSET_COMMIT_KEY_TYPE: {
         const { group: groupId, topic, partition } = decodeRecordKey(readOffsetCommitKey, key)
-        const committed = value === null ? null : decodeOffset(value)
+        const committed = value === null ? null : decodeOffset(value, headers)
         return { kind: 'offset', groupId, topic, partition, committed }
       }
       case GROUP_METADATA_KEY_TYPE: {
@@ -79,7 +88,8 @@ function encodeOffset(committed: CommittedOffset): Buffer {
   })
 }
 
-function decodeOffset(bytes: Buffer): CommittedOffset {
+function decodeOffset(bytes: Buffer, headers: readonly RecordHeader[] = []): CommittedOffset {
+  const idText = headers.find(({ key }) => key === TOPIC_ID_HEADER)?.value?.toString()
   const value = decodeVersioned(readOffsetCommitValue, VALUE_VERSION_MAX, bytes)
   return {
     offset: value.offset,
@@ -87,7 +97,7 @@ function decodeOffset(bytes: Buffer): CommittedOffset {
     metadata: value.metadata,
     commitTimestampMs: value.commitTimestamp,
     expireTimestampMs: value.expireTimestamp,
-    topicId: value.topicId,
+    topicId: (idText === undefined ? null : uuidFromString(idText)) ?? value.topicId,
   }
 }
 

@@ -1,6 +1,7 @@
 import { unreachable } from '../../../base/assert.ts'
 import type { Decision, Now } from '../../../machine/machine.ts'
 import type { HostedDecision, HostedMachine } from '../../../machine/runtime.ts'
+import { replacesOtherTopic } from './deleted-topics.ts'
 import { describeGroup, listGroup } from './describe.ts'
 import { Group } from './group.ts'
 import type { GroupConfig } from './group-config.ts'
@@ -51,6 +52,8 @@ const LOOKED_AT_AT_ONCE = 20_000
  * - What would take too much memory is refused: see group-memory.ts. Kafka keeps it until its heap is full.
  */
 export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, GroupReply> {
+  /** True while the log may hold offsets of topics that are newer than this broker's metadata image. Commits must not replace those. */
+  mayHoldNewerTopics = false
   readonly #config: GroupConfig
   readonly #memory: GroupMemory
   readonly #groups = new Map<string, Group>()
@@ -248,6 +251,10 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
       return { kind: 'commit', error: 'GROUP_ID_NOT_FOUND', errors }
     }
     group ??= this.#groupOf(command.groupId)
+    if (this.mayHoldNewerTopics && command.offsets.some((offset) => replacesOtherTopic(group, offset))) {
+      const error = 'COORDINATOR_LOAD_IN_PROGRESS'
+      return { kind: 'commit', error, errors: command.offsets.map(() => error) }
+    }
     const reply =
       command.kind === 'commit'
         ? commit(group, command, this.#config, now, out)

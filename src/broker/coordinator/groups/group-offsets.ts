@@ -1,4 +1,3 @@
-import { ZERO_UUID } from '../../../base/uuid.ts'
 import type { Now } from '../../../machine/machine.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import { isOfCurrentTopic, isOfDeletedTopic } from './deleted-topics.ts'
@@ -69,7 +68,7 @@ export function commitInTransaction(
 }
 
 /**
- * The record that holds an expiry has no place for the leader epoch and the topic id, so neither is kept then. What would
+ * The record that holds an expiry has no field for the leader epoch, so the epoch is not kept then. What would
  * take more memory than the group, or all groups, may have is refused; what takes the place of a commit of the same size
  * never is.
  */
@@ -104,7 +103,7 @@ function writeOffsets(
         metadata: one.metadata,
         commitTimestampMs: now.wallMs,
         expireTimestampMs,
-        topicId: hasExpiry ? ZERO_UUID : one.topicId,
+        topicId: one.topicId,
       },
     })
     return 'NONE'

@@ -169,7 +169,7 @@ export interface FetchOffsetsCommand {
   readonly topics: readonly TopicPartitions[] | null
   /** Partitions with an undecided transactional commit answer UNSTABLE_OFFSET_COMMIT (KIP-447). */
   readonly requireStable: boolean
-  /** Hides the offsets of deleted topics. Set it only after a metadata read barrier. */
+  /** Hides the offsets of deleted topics. The caller must confirm the IDs with a metadata read barrier. */
   readonly topicIdOf?: TopicIdOf
 }
 

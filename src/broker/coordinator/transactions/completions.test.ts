@@ -28,6 +28,7 @@ function start(errors: Record<string, ErrorName[]> = {}) {
     environment,
     logger: silentLogger,
     coordinatorEpoch: 4,
+    topics: { idOf: () => null, passBarrier: async () => true },
     targets: {
       async write(topic, partition, marker) {
         written.push(`${topic}-${partition}`)

@@ -1,6 +1,7 @@
 import type { Environment } from '../../../base/environment.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import type { KnownTopics } from '../known-topics.ts'
 import type { CompletionEffect } from './transaction-types.ts'
 
 /** A transaction marker (a control batch of Kafka's): ends a producer's transaction in one partition. */
@@ -39,6 +40,7 @@ const DONE: ReadonlySet<ErrorName> = new Set<ErrorName>([
  */
 export class Completions {
   readonly #targets: MarkerTargets
+  readonly #topics: KnownTopics
   readonly #environment: Environment
   readonly #logger: Logger
   readonly #coordinatorEpoch: number
@@ -47,6 +49,7 @@ export class Completions {
 
   constructor(options: {
     targets: MarkerTargets
+    topics: KnownTopics
     environment: Environment
     logger: Logger
     coordinatorEpoch: number
@@ -54,13 +57,15 @@ export class Completions {
     finished: (effect: CompletionEffect) => Promise<boolean>
   }) {
     this.#targets = options.targets
+    this.#topics = options.topics
     this.#environment = options.environment
     this.#logger = options.logger
     this.#coordinatorEpoch = options.coordinatorEpoch
     this.#finished = options.finished
   }
 
-  begin(effect: CompletionEffect): void {
+  /** `needsBarrier`: the transaction may have written to a re-created topic, of which this broker knows only the predecessor. */
+  begin(effect: CompletionEffect, needsBarrier = false): void {
     const marker: TransactionMarker = {
       producerId: effect.producerId,
       producerEpoch: effect.producerEpoch,
@@ -68,10 +73,16 @@ export class Completions {
       isCommit: effect.isCommit,
       transactionVersion: effect.clientVersion,
     }
+    // The markers do not wait for the barrier, so that consumers can read on without a controller.
+    const barrier = needsBarrier ? this.#passBarrier() : null
     const writes: Promise<boolean>[] = []
     for (const { topic, partitions } of effect.partitions)
-      for (const partition of partitions) writes.push(this.#write(topic, partition, marker))
+      for (const partition of partitions) writes.push(this.#write(topic, partition, marker, barrier))
     void Promise.all(writes).then(() => this.#finish(effect))
+  }
+
+  async #passBarrier(): Promise<void> {
+    while (!this.#isClosed && !(await this.#topics.passBarrier())) await this.#pause()
   }
 
   async #finish(effect: CompletionEffect): Promise<void> {
@@ -83,11 +94,19 @@ export class Completions {
     this.#isClosed = true
   }
 
-  async #write(topic: string, partition: number, marker: TransactionMarker): Promise<boolean> {
+  /** Writes a marker until it is committed. Writes it again if the topic has another ID after `barrier`. */
+  async #write(
+    topic: string,
+    partition: number,
+    marker: TransactionMarker,
+    barrier: Promise<void> | null,
+  ): Promise<boolean> {
     for (;;) {
+      const topicId = this.#topics.idOf(topic)
       const error = await this.#targets.write(topic, partition, marker)
+      if (barrier !== null && DONE.has(error)) await barrier
       if (this.#isClosed) return false
-      if (DONE.has(error)) {
+      if (DONE.has(error) && (barrier === null || this.#topics.idOf(topic) === topicId)) {
         if (error !== 'NONE')
           this.#logger.warn('failed to write a transaction marker', { topic, partition, error })
         return true

@@ -1,3 +1,4 @@
+import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import type { ProducerEpoch, TopicPartitions } from './transaction-types.ts'
 
@@ -5,6 +6,8 @@ import type { ProducerEpoch, TopicPartitions } from './transaction-types.ts'
 export interface TransactionWrite extends ProducerEpoch {
   readonly transactionalId: string
   readonly partitions: readonly TopicPartitions[]
+  /** The IDs that the partitions' topics have on their leader. */
+  readonly topicIds: readonly Uuid[]
   /** They are made part of the transaction (KIP-890, version 2), instead of being expected to be. */
   readonly adds: boolean
 }

@@ -312,7 +312,10 @@ describe('after a restart', () => {
     const rig = await before.restart()
     expect(rig.state).toBe('PrepareCommit 1000/0')
     expect(rig.effects).toEqual(before.effects)
+    const { transactionalId } = rig.effects[0]!
+    expect([before, rig].map(({ machine }) => machine.needsBarrier(transactionalId))).toEqual([false, true])
     await rig.complete()
+    expect(rig.machine.needsBarrier(transactionalId)).toBe(false)
     const again = await rig.restart()
     expect([again.state, again.effects.length]).toEqual(['CompleteCommit 1000/0', 0])
   })

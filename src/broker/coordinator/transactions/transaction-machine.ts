@@ -1,5 +1,6 @@
 import { unreachable } from '../../../base/assert.ts'
 import { ByteAccount } from '../../../base/byte-account.ts'
+import type { Uuid } from '../../../base/uuid.ts'
 import type { Now, TicketReply, TimerChange } from '../../../machine/machine.ts'
 import type { HostedDecision, HostedMachine } from '../../../machine/runtime.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
@@ -86,9 +87,17 @@ export class TransactionMachine
   readonly #epochChanges = new Map<string, EpochChange>()
   readonly #waiters = new Map<string, Waiter[]>()
   readonly #kept: ByteAccount
+  readonly #isKnownTopic: (topicId: Uuid) => boolean
+  /** The transactional IDs for which `needsBarrier` is true. */
+  readonly #unconfirmed = new Set<string>()
 
-  /** `memory`: of all machines of a broker. */
-  constructor(config: TransactionConfig, memory = new ByteAccount(config.memoryBytesMax)) {
+  /** `memory` is shared by all machines of a broker. `isKnownTopic` looks a topic up in that broker's metadata image. */
+  constructor(
+    config: TransactionConfig,
+    memory = new ByteAccount(config.memoryBytesMax),
+    isKnownTopic: (topicId: Uuid) => boolean = () => true,
+  ) {
+    this.#isKnownTopic = isKnownTopic
     this.#config = config
     this.#kept = new ByteAccount(Number.POSITIVE_INFINITY, memory)
   }
@@ -115,6 +124,7 @@ export class TransactionMachine
       this.#records.delete(transactionalId)
       this.#ongoing.delete(transactionalId)
       this.#epochChanges.delete(transactionalId)
+      this.#unconfirmed.delete(transactionalId)
       return
     }
     this.#noteEpochOf(transactionalId, this.#records.get(transactionalId), record)
@@ -126,8 +136,10 @@ export class TransactionMachine
 
   resume(): Decided {
     const out = new Outcome()
-    for (const [transactionalId, record] of this.#records)
+    for (const [transactionalId, record] of this.#records) {
+      if (record.state === 'Ongoing' || isDecided(record)) this.#unconfirmed.add(transactionalId)
       if (isDecided(record)) out.effects.push(completionOf(transactionalId, record))
+    }
     this.#setTimeoutsTimer(out)
     this.#setExpirationsTimer(out)
     return out
@@ -138,16 +150,34 @@ export class TransactionMachine
     return this.#records
   }
 
+  /**
+   * Returns whether a transaction may have written to a topic that this broker's metadata image lacks. The log stores
+   * topic names only, so that is true of every transaction that was loaded from it.
+   */
+  needsBarrier(transactionalId: string): boolean {
+    return this.#unconfirmed.has(transactionalId)
+  }
+
+  #checkTopics({
+    transactionalId,
+    topicIds = [],
+  }: Pick<AddPartitionsCommand, 'transactionalId' | 'topicIds'>): void {
+    if (this.#records.has(transactionalId) && !topicIds.every(this.#isKnownTopic))
+      this.#unconfirmed.add(transactionalId)
+  }
+
   /** The answer to the command itself; null: it waits, or was an alarm. */
   #decide(command: TransactionCommand, ticket: number, now: Now, out: Outcome): TransactionReply | null {
     switch (command.kind) {
       case 'init':
         return this.#init(command, ticket, now, out)
       case 'add-partitions':
+        this.#checkTopics(command)
         return this.#addPartitions(command, ticket, now, out)
       case 'end':
         return this.#end(command, now, out)
       case 'verify-partitions':
+        this.#checkTopics(command)
         return verifyInTransaction(this.#recordOf(command.transactionalId, out), command)
       case 'markers-written':
         this.#complete(command, now, out)
@@ -250,6 +280,7 @@ export class TransactionMachine
     if (record === undefined || !isDecided(record)) return
     if (record.producerId !== producerId || record.producerEpoch !== producerEpoch) return
     this.#write(transactionalId, completed(record, now), out)
+    this.#unconfirmed.delete(transactionalId)
     this.#goOn(transactionalId, now, out)
   }
 

@@ -1,3 +1,4 @@
+import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 
 /**
@@ -79,6 +80,8 @@ export interface AddPartitionsCommand extends ProducerEpoch {
   readonly kind: 'add-partitions'
   readonly transactionalId: string
   readonly partitions: readonly TopicPartitions[]
+  /** See `TransactionWrite.topicIds`. Absent in a client's request. */
+  readonly topicIds?: readonly Uuid[]
   readonly clientVersion: number
 }
 
@@ -87,6 +90,8 @@ interface VerifyPartitionsCommand extends ProducerEpoch {
   readonly kind: 'verify-partitions'
   readonly transactionalId: string
   readonly partitions: readonly TopicPartitions[]
+  /** See `TransactionWrite.topicIds`. Absent in a client's request. */
+  readonly topicIds?: readonly Uuid[]
 }
 
 /** EndTxn. */

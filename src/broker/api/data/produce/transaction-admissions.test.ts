@@ -77,7 +77,13 @@ describe('the first write of a transaction to a partition', () => {
     const { asked, produce, partition } = await start()
     const first = produce(0)
     expect(asked.map(({ write }) => write)).toEqual([
-      { transactionalId: 'id', ...PRODUCER, partitions: [{ topic: 't', partitions: [0] }], adds: false },
+      {
+        transactionalId: 'id',
+        ...PRODUCER,
+        partitions: [{ topic: 't', partitions: [0] }],
+        topicIds: [partition.topicId],
+        adds: false,
+      },
     ])
     expect(partition.log.endOffset).toBe(0)
     asked[0]!.answer(YES)

@@ -61,6 +61,7 @@ export async function appendAdmitted(
       transactionalId: transactionalId!,
       ...producer,
       partitions: byTopic(partitions),
+      topicIds: [...new Set(Array.from(partitions, ({ topicId }) => topicId))],
       adds,
     })
     const absent = new PartitionSet(missing)
