@@ -237,6 +237,19 @@ describe('delayed records', () => {
     }
   }
 
+  it('become dead letters if delayed.target is removed before their leader has started to read them', async () => {
+    await createOn(controller, 'other.delay', { 'delayed.target': 'other' })
+    await cluster.leaderOf('__millrace_delayed')
+    await createOn(controller, 'brief.dlq')
+    await createOn(stale, 'brief')
+    follower.pause()
+    await alter('brief', 'delayed.target', 'other')
+    expect((await cluster.done(produce(stale.client, 'brief', batchOf(['unread'])))).errorCode).toBe(0)
+    await alter('brief', 'delayed.target', null)
+    await cluster.done(stale.broker.restart())
+    await eventually(() => countIn('brief.dlq'), 1)
+  })
+
   it('reach a re-created target, and survive a failover to a broker that does not know their topic', async () => {
     await createOn(controller, 'first')
     await createOn(controller, 'first.delay', { 'delayed.target': 'first' }, COUNT)

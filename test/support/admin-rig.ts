@@ -65,6 +65,7 @@ export class AdminRig {
       advertised: () => new ServedApis(this.served).advertised,
       loggers: () => new Map([['root', 'INFO']]),
       certificatesFault: async () => null,
+      prepareAlterations: async () => true,
       quotas: new ClientQuotas(
         this.metadata.image.clientQuotas,
         { savedSeconds: 11, windowSeconds: 1, savedMutationSeconds: 11 },

@@ -15,6 +15,7 @@ import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/registry.ts'
 import type { BrokerSettings } from './broker-settings.ts'
 import { certificatesFault } from './encryption.ts'
+import type { Systems } from './systems.ts'
 
 /** The admin handlers' view of the broker. */
 export function adminPorts(
@@ -27,6 +28,7 @@ export function adminPorts(
     quorum: MetadataQuorum
     health: BrokerHealth
     quotas: ClientQuotas
+    systems: Systems | null
   },
   advertised: () => readonly AdvertisedApi[],
 ): AdminPorts {
@@ -45,6 +47,7 @@ export function adminPorts(
     advertised,
     loggers: () => new Map([['root', 'INFO']]),
     certificatesFault: (configs, given) => certificatesFault(options, configs, given),
+    prepareAlterations: async (alterations) => services.systems?.removals.prepare(alterations) ?? true,
     quotas,
     resolveHost: resolveByDns,
   }

@@ -355,7 +355,7 @@ async function compose(
   const systems = await openSystems(settings, services)
   if (systems !== null) registry.forgetBefore = (partition, offset) => systems.forgetBefore(partition, offset)
   for (const { tokensOf } of settings.systems ?? []) if (tokensOf !== null) registry.tokensOf = tokensOf
-  const dispatcher = createBrokerDispatcher(settings, services, observation !== null)
+  const dispatcher = createBrokerDispatcher(settings, { ...services, systems }, observation !== null)
   const { sockets, listeners } = await openPorts(settings, dispatcher, metadata, quotas, security)
   const { member } = cluster
   await tellRecoveries(settings, directory.path, security.audit)
@@ -427,7 +427,7 @@ function clusterServices(
 /** Without systems nothing of what hosts them is loaded. */
 async function openSystems(
   settings: SendingSettings,
-  services: BrokerServices & { readonly calls: LeaderCalls | null },
+  services: Omit<BrokerServices, 'systems'> & { readonly calls: LeaderCalls | null },
 ): Promise<Systems | null> {
   const { systems = [], sender, environment, logger } = settings
   if (systems.length === 0) return null

@@ -26,6 +26,7 @@ import { adminPorts } from './admin-ports.ts'
 import type { BrokerSettings } from './broker-settings.ts'
 import type { Coordinators } from './coordinators.ts'
 import type { Security } from './security.ts'
+import type { Systems } from './systems.ts'
 
 /** The services that the handlers work on. */
 export interface BrokerServices extends Coordinators {
@@ -39,6 +40,8 @@ export interface BrokerServices extends Coordinators {
   readonly health: BrokerHealth
   readonly quotas: ClientQuotas
   readonly security: Security
+  /** null: the broker hosts no services. */
+  readonly systems: Systems | null
 }
 
 /** The dispatcher of every API that this broker serves, and nothing else. `isTimed`: requests are measured. */

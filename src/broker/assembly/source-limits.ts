@@ -30,7 +30,8 @@ export class SourceLimits {
   readonly #system: OpenSystem
   readonly #readers: Readers
   readonly #around: Dependencies
-  readonly #storing = new Set<Partition>()
+  /** The leader epoch in which each running `store` was last requested. */
+  readonly #storing = new Map<Partition, number>()
   /** The log end offset at which each unchecked leadership began. */
   #unchecked = new Map<Partition, number>()
   #isChecking = false
@@ -46,14 +47,16 @@ export class SourceLimits {
     this.#isClosed = true
   }
 
-  /** Stores a partition's current limit. Retries for as long as this broker leads the partition. */
+  /** Stores a partition's current limit. Retries until the leader epoch ends: in a later one, a partition without a reader may still have unread records. */
   async store(partition: Partition): Promise<void> {
-    if (this.#storing.has(partition)) return
-    this.#storing.add(partition)
+    const { replica } = partition
+    const isRunning = this.#storing.has(partition)
+    this.#storing.set(partition, replica.leaderEpoch)
+    if (isRunning) return
     const source = { topicId: partition.topicId, partition: partition.index }
     for (
       let retryMs = 10;
-      !this.#isClosed && partition.replica.isLed;
+      !this.#isClosed && replica.isLed && replica.leaderEpoch === this.#storing.get(partition);
       retryMs = Math.min(RETRY_MS, 2 * retryMs)
     ) {
       const untilOffset = this.#readers.limitOf(partition)

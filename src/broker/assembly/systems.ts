@@ -26,6 +26,7 @@ import { SourceEnds } from './source-ends.ts'
 import { SourcePages } from './source-pages.ts'
 import type { SourceLeaders } from './source-question.ts'
 import { SourceReaders, type SourceSurroundings } from './source-readers.ts'
+import { SourceRemovals } from './source-removals.ts'
 
 /** The dependencies of hosted systems. */
 export interface SystemHosting extends SourceSurroundings, SourceLeaders {
@@ -41,6 +42,7 @@ export interface SystemHosting extends SourceSurroundings, SourceLeaders {
 export class Systems {
   /** The hosted systems by name. */
   readonly hosts = new Map<string, OpenSystem>()
+  readonly removals: SourceRemovals
   readonly #readers: SourceReaders[] = []
   /** The systems that ask for records of their sources again. */
   readonly #needed: NeededRecords[] = []
@@ -49,7 +51,8 @@ export class Systems {
   readonly #moments: MomentService
   readonly #sender: HttpSender
 
-  private constructor(moments: MomentService, sender: HttpSender) {
+  private constructor(moments: MomentService, sender: HttpSender, removals: SourceRemovals) {
+    this.removals = removals
     this.#moments = moments
     this.#sender = sender
   }
@@ -58,7 +61,8 @@ export class Systems {
   static async open(systems: readonly System[], hosting: SystemHosting): Promise<Systems> {
     const { sender, environment, logger, momentFile } = hosting
     const blocks = new BlockFile({ ...momentFile, blockBytes: MOMENT_BLOCK_BYTES, logger })
-    const opened = new Systems(new MomentService({ environment, logger, blocks }), sender)
+    const removals = new SourceRemovals(hosting.metadata, environment)
+    const opened = new Systems(new MomentService({ environment, logger, blocks }), sender, removals)
     const ends = new SourceEnds(hosting)
     const pages = new SourcePages(hosting)
     const lookups = new RecordsAgain(hosting)
@@ -108,6 +112,7 @@ export class Systems {
     if (system.sources === null) return
     const readers = new SourceReaders(open, topic, system.sources, hosting)
     this.#readers.push(readers)
+    this.removals.add({ system: open, topic, sources: system.sources })
     if (system.sources.ownerOf !== undefined)
       this.#needed.push(new NeededRecords(open, system.sources, readers, environment))
     readers.start()

@@ -111,6 +111,9 @@ export function topicConfigOf(
   }
 }
 
+/** The topic configs that `sourceConfigOf` reads. */
+export const SOURCE_CONFIG_NAMES: readonly string[] = ['counter.enable', 'delayed.target']
+
 /** The part of a topic's config by which systems on the log go. */
 export function sourceConfigOf(
   overrides: ReadonlyMap<string, string>,

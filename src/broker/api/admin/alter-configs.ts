@@ -6,7 +6,7 @@ import type { Handler } from '../../net/handler.ts'
 import { quoted } from '../quoted.ts'
 import { CONFIG_RESOURCE } from './describe-configs.ts'
 import type { AdminPorts } from './ports.ts'
-import { refusalCode } from './refusal-codes.ts'
+import { refusalCode, TIMED_OUT } from './refusal-codes.ts'
 import { CHANGES_MAX, RESOURCES_NAMED_MAX } from './request-limits.ts'
 import { repeated } from './topic-results.ts'
 
@@ -87,7 +87,10 @@ async function altered(
   for (let from = 0; from < open.length; from += ALTERATIONS_PER_COMMAND) {
     const positions = open.slice(from, from + ALTERATIONS_PER_COMMAND)
     const alterations = positions.map((position) => alterationOf(wanted[position]!))
-    const outcome = await ports.metadata.submit({ kind: 'alter-configs', alterations, validateOnly })
+    const isPrepared = validateOnly || (await ports.prepareAlterations(alterations))
+    const outcome = isPrepared
+      ? await ports.metadata.submit({ kind: 'alter-configs', alterations, validateOnly })
+      : TIMED_OUT
     for (const [index, position] of positions.entries())
       outcomes[position] =
         'refused' in outcome

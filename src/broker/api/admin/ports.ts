@@ -2,6 +2,7 @@ import type { Environment } from '../../../base/environment.ts'
 import type { HealthReport } from '../../../base/health-report.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { AdvertisedApi } from '../../../protocol/api.ts'
+import type { ConfigAlteration } from '../../metadata/metadata-command.ts'
 import type { MetadataNode } from '../../metadata/metadata-node.ts'
 import type { QuorumState } from '../../metadata/quorum-state.ts'
 import type { ResolveHost } from '../../net/host-limits.ts'
@@ -75,6 +76,8 @@ export interface AdminPorts {
     configs: ReadonlyMap<string, string>,
     given: readonly string[],
   ) => Promise<string | null>
+  /** Lets the services prepare for config changes. Resolves to false if they cannot now; then submit none of the changes. */
+  readonly prepareAlterations: (alterations: readonly ConfigAlteration[]) => Promise<boolean>
   readonly quotas: ClientQuotas
   readonly resolveHost: ResolveHost
 }

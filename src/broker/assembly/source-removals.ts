@@ -1,0 +1,97 @@
+import type { Environment } from '../../base/environment.ts'
+import type { InternalTopic } from '../../machine/internal-topic.ts'
+import type { OpenSystem, SystemSources } from '../../machine/system/system.ts'
+import type { ConfigAlteration } from '../metadata/metadata-command.ts'
+import type { TopicImage } from '../metadata/metadata-image.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { SOURCE_CONFIG_NAMES, sourceConfigOf } from '../options/topic-config.ts'
+
+/** Long enough for the election of a leader, also in a service topic that was just created. */
+const WAIT_MS_MAX = 10_000
+const RETRY_MS = 100
+const STORED_AT_ONCE = 100
+
+/** A service that reads topics, and its own topic. */
+interface SourceService {
+  readonly system: OpenSystem
+  readonly topic: InternalTopic
+  readonly sources: SystemSources
+}
+
+/**
+ * Registers a topic's partitions with a service before a config such as `delayed.target` is removed. A partition's leader
+ * does that too (see `SourceLimits`), but it may acknowledge records and fail before it has. The next leader would then
+ * find neither the config nor the registration, and the records would never be read.
+ */
+export class SourceRemovals {
+  readonly #services: SourceService[] = []
+  readonly #metadata: MetadataNode
+  readonly #environment: Environment
+
+  constructor(metadata: MetadataNode, environment: Environment) {
+    this.#metadata = metadata
+    this.#environment = environment
+  }
+
+  add(service: SourceService): void {
+    this.#services.push(service)
+  }
+
+  /** Resolves to true when the alterations may be submitted, and to false if the controller or a service is unavailable. */
+  async prepare(alterations: readonly ConfigAlteration[]): Promise<boolean> {
+    const removals = alterations.filter(touchesSourceConfig)
+    if (removals.length === 0) return true
+    const endMs = this.#environment.monotonicMs() + WAIT_MS_MAX
+    if (!(await this.#retry(endMs, () => this.#metadata.barrier.pass()))) return false
+    for (const alteration of removals) {
+      const topic = this.#metadata.image.topics.get(alteration.name)
+      if (topic === undefined) continue
+      const before = sourceConfigOf(topic.configs)
+      const after = sourceConfigOf(altered(topic.configs, alteration))
+      for (const service of this.#services) {
+        const isRemoved =
+          service.sources.reads(topic.name, before) && !service.sources.reads(topic.name, after)
+        if (isRemoved && !(await this.#retry(endMs, () => register(service, topic)))) return false
+      }
+    }
+    return true
+  }
+
+  async #retry(endMs: number, attempt: () => Promise<boolean>): Promise<boolean> {
+    while (!(await attempt())) {
+      if (this.#environment.monotonicMs() >= endMs) return false
+      await new Promise<void>((resolve) => this.#environment.setTimer(RETRY_MS, resolve))
+    }
+    return true
+  }
+}
+
+function touchesSourceConfig({ resource, replace, changes }: ConfigAlteration): boolean {
+  return resource === 'topic' && (replace || changes.some(({ name }) => SOURCE_CONFIG_NAMES.includes(name)))
+}
+
+/** Returns a topic's configs after an alteration. Source configs are not lists, so APPEND and SUBTRACT do not apply. */
+function altered(
+  configs: ReadonlyMap<string, string>,
+  { replace, changes }: ConfigAlteration,
+): ReadonlyMap<string, string> {
+  const after = new Map(replace ? [] : configs)
+  for (const { name, operation, value } of changes)
+    if (operation === 'delete' || value === null) after.delete(name)
+    else if (operation === 'set') after.set(name, value)
+  return after
+}
+
+async function register({ system, topic }: SourceService, { id, partitions }: TopicImage): Promise<boolean> {
+  if (!(await topic.ensure())) return false
+  for (let from = 0; from < partitions.length; from += STORED_AT_ONCE) {
+    const stored = partitions.slice(from, from + STORED_AT_ONCE).map(({ index }) =>
+      system.storeLimit({
+        source: { topicId: id, partition: index },
+        untilOffset: Number.POSITIVE_INFINITY,
+      }),
+    )
+    if ((await Promise.all(stored)).includes(false)) return false
+  }
+  return true
+}
