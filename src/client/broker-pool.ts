@@ -21,6 +21,9 @@ export class BrokerPool {
   readonly #addresses = new Map<number, Address>()
   readonly #connections = new Map<string, Promise<Connection>>()
   #bootstrapConnection: Promise<Connection> | null = null
+  /** The index in `nodeIds` at which `anyConnection` starts next, and at which it last started. */
+  #firstIndex = 0
+  #lastFirstIndex = 0
   #closed = false
 
   constructor(bootstrap: readonly Address[], environment: Environment, open: OpenConnection) {
@@ -74,8 +77,21 @@ export class BrokerPool {
 
   /** A connection to whichever broker can be had: a known one, else the first bootstrap address that answers. */
   anyConnection(): Promise<Connection> {
-    const attempts = this.nodeIds.map((nodeId) => () => this.connection(nodeId))
+    const { nodeIds } = this
+    const first = this.#firstIndex
+    this.#lastFirstIndex = first
+    const attempts = nodeIds.map(
+      (_, index) => () => this.connection(nodeIds[(first + index) % nodeIds.length]!),
+    )
     return firstToAnswer([...attempts, () => this.bootstrapConnection()], this.#environment)
+  }
+
+  /**
+   * Makes `anyConnection` prefer the next broker. A broker that is partitioned from its cluster still responds, but
+   * with stale metadata.
+   */
+  rotate(): void {
+    this.#firstIndex = this.#lastFirstIndex + 1
   }
 
   /**

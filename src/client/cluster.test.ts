@@ -11,6 +11,7 @@ import {
   defaultHeartbeatResponse,
   defaultJoinGroupRequest,
 } from '../protocol/generated/groups.ts'
+import { defaultMetadataRequest } from '../protocol/generated/metadata.ts'
 import {
   defaultListOffsetsResponse,
   defaultListOffsetsResponseTopicPartition,
@@ -111,6 +112,15 @@ describe('a cluster', () => {
     )
     expect(result).toBe('done')
     expect(asked).toEqual([1, 2])
+  })
+
+  it('requests metadata from another broker when one keeps returning a stale leader', async () => {
+    const { fake, cluster, settle } = await open(3, { t: [-1] })
+    const stale = fake.metadata({ ...defaultMetadataRequest(), topics: null })
+    fake.broker(1).handlers = { Metadata: () => stale }
+    fake.leaders = { t: [3] }
+    const leader = await settle(cluster.retrying({ topics: ['t'] }, () => cluster.leader('t', 0)))
+    expect(leader.nodeId).toBe(3)
   })
 
   it('opens connections anew after they broke', async () => {

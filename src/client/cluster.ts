@@ -209,7 +209,7 @@ export class Cluster {
       } catch (error) {
         if (error instanceof ClientError) {
           this.#learn(error, subject)
-          if (error.retriable) this.obstacles.meet(caller, error.message)
+          if (error.retriable) this.willRetry(caller, error)
         }
         throw error
       }
@@ -217,6 +217,15 @@ export class Cluster {
     return withRetries(this.environment, policy, attemptAndLearn, () => this.#closed).finally(() =>
       this.obstacles.clear(caller),
     )
+  }
+
+  /**
+   * Records that `caller` will retry after `error`. The next metadata request goes to another broker, because the last
+   * one may be partitioned from the cluster and would repeat its stale response.
+   */
+  willRetry(caller: object, error: Error): void {
+    this.obstacles.meet(caller, error.message)
+    this.#pool.rotate()
   }
 
   /** Closes every connection; what is under way fails with ConnectionError. */

@@ -300,7 +300,7 @@ export class Consumer {
     reading.failures++
     const patient = nowMs - reading.failingSinceMs < this.#options.patienceMs
     if (error instanceof ClientError && error.retriable && patient) {
-      this.#cluster.obstacles.meet(reading, error.message)
+      this.#cluster.willRetry(reading, error)
       this.#cluster.forgetTopic(reading.topic)
       environment.setTimer(backoff(RETRY_POLICY, reading.failures, environment.random()), () => {
         reading.busy = false

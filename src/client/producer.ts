@@ -325,7 +325,7 @@ export class Producer {
     const retriable = error instanceof ClientError && error.retriable
     if (retriable && ageMs + pauseMs < policy.timeoutMs) {
       this.#cluster.forgetTopic(lane.topic)
-      this.#cluster.obstacles.meet(lane, error.message)
+      this.#cluster.willRetry(lane, error)
       this.forgetTopic(lane.topic)
       environment.setTimer(pauseMs, () => {
         lane.busy = false
