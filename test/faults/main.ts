@@ -1,6 +1,7 @@
 import { parseArgs } from 'node:util'
 import { seededRandom } from '../support/seeded-random.ts'
 import { randomLife, type Step, WHOLE_LIFE } from './life.ts'
+import { MUTANT_HINTS } from './mutant-hints.ts'
 import { MUTANTS } from './mutants.ts'
 import { mutantsNamed, survivingMutants } from './mutate.ts'
 import { ENDINGS, FAULTS, sweep } from './sweep.ts'
@@ -11,6 +12,7 @@ const HELP = `npm run faults -- [options]
   --seed N    the first of their seeds (default 1)
   --steps N   how long such a life is (default 20)
   --trials    only what is more than one operation that fails: bytes that change, full disks, power cuts, descriptors
+  --trial TEXT  skip the trials whose name does not contain this
   --mutants   takes out one mending after the other, and looks whether the trials find that
   --mutant TEXT  the same with those alone whose name has this`
 
@@ -20,6 +22,7 @@ const { values } = parseArgs({
     seed: { type: 'string', default: '1' },
     steps: { type: 'string', default: '20' },
     trials: { type: 'boolean', default: false },
+    trial: { type: 'string', default: '' },
     mutants: { type: 'boolean', default: false },
     mutant: { type: 'string' },
     help: { type: 'boolean', default: false },
@@ -35,6 +38,7 @@ if (values.mutants || values.mutant !== undefined) {
     args: ['--trials', '--seed', values.seed],
     folders: ['bin', 'src', 'test/support', 'test/faults', 'test/crash'],
     timeMsMax: 120_000,
+    hints: MUTANT_HINTS,
   }
   const mutants = mutantsNamed(MUTANTS, values.mutant ?? '')
   const surviving = await survivingMutants(mutants, finder, (line) => console.log(line))
@@ -46,7 +50,7 @@ if (values.mutants || values.mutant !== undefined) {
 let faultCount = 0
 let brokenCount = 0
 const first = Number(values.seed)
-for (const trial of TRIALS) {
+for (const trial of TRIALS.filter(({ name }) => name.includes(values.trial))) {
   try {
     const count = await trial.run(seededRandom(first))
     faultCount += count

@@ -16,6 +16,11 @@ interface Finder {
   readonly folders: readonly string[]
   /** A mutant that comes to no end is found by that. */
   readonly timeMsMax: number
+  /**
+   * Extra arguments, by mutant name, that found a mutant before: a seed or a trial. They only save time. If a hint no
+   * longer finds its mutant, the full search runs.
+   */
+  readonly hints?: Readonly<Record<string, readonly string[]>>
 }
 
 /** The mutants whose name has `text`. Throws where there is none. */
@@ -34,7 +39,9 @@ export async function survivingMutants(
   const surviving: string[] = []
   for (const mutant of mutants) {
     copyBuilt(mutant, finder.folders, COPY)
-    const finding = await finds(finder)
+    const hint = finder.hints?.[mutant.name]
+    const hinted = hint === undefined ? null : await finds({ ...finder, args: [...finder.args, ...hint] })
+    const finding = hinted ?? (await finds(finder))
     if (finding === null) surviving.push(mutant.name)
     say(
       `${finding === null ? 'NOT FOUND' : 'found'}: ${mutant.name}${finding === null ? '' : ` (${finding})`}`,

@@ -6,6 +6,7 @@ import { MUTANTS as BEATS_MUTANTS } from './beats/mutants.ts'
 import { DISK_MUTANTS } from './disk-mutants.ts'
 import { DISK_STARTS } from './disk-starts.ts'
 import { DiskWorld } from './disk-world.ts'
+import { MUTANT_HINTS } from './mutant-hints.ts'
 import { CORE_MUTANTS, ELECTION_MUTANTS } from './mutants.ts'
 import { simulate, simulateElections } from './simulation.ts'
 
@@ -56,6 +57,7 @@ if (values.mutants || values.mutant !== undefined) {
     args: ['--world', values.world, '--seeds', values.seeds, '--seed', values.seed],
     folders: ['src', 'test/support', 'test/raft', 'test/faults', 'test/fuzz'],
     timeMsMax: 600_000,
+    hints: MUTANT_HINTS,
   }
   const mutants = mutantsNamed(kind.mutants, values.mutant ?? '')
   const surviving = await survivingMutants(mutants, finder, (line) => console.log(line))
