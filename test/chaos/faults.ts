@@ -2,6 +2,7 @@ import { resetConnections, restartedAgain, slowLink, starved, withoutFiles } fro
 import { CLIENTS } from './namespaces.ts'
 import { emptied, topicsComeAndGo, wiped, wrongClock } from './operations.ts'
 import type { Power } from './power/power.ts'
+import { addressesChanged, clockAheadAtStart, fileDamaged, rackLost } from './restarts.ts'
 import type { Fault, Make, World } from './world.ts'
 
 const KILL_WHILE_STARTING_CHANCE = 0.2
@@ -10,6 +11,7 @@ const STARTING_MS_MAX = 600
 const kill: Make = ({ cluster, random }, victim) => ({
   name: `kill -9 of ${victim}`,
   isKilledLeader: true,
+  allowsProgress: true,
   victims: [victim],
   begin: () => cluster.kill(victim),
   end: async () => {
@@ -30,6 +32,7 @@ const killAll: Make = ({ cluster }) => ({
 
 const stop: Make = ({ cluster }, victim) => ({
   name: `SIGTERM of ${victim}`,
+  allowsProgress: true,
   victims: [victim],
   begin: async () => {
     const code = await cluster.stop(victim)
@@ -40,6 +43,7 @@ const stop: Make = ({ cluster }, victim) => ({
 
 const halt: Make = ({ cluster }, victim) => ({
   name: `SIGSTOP of ${victim}`,
+  allowsProgress: true,
   victims: [victim],
   begin: async () => cluster.halt(victim),
   end: async () => cluster.wake(victim),
@@ -62,6 +66,8 @@ function cut(name: string, { network }: World, ways: readonly Way[], victims: re
   return {
     name,
     victims,
+    // A leader that only its clients cannot reach remains the leader.
+    allowsProgress: victims.length > 0 || !ways.flat().includes(CLIENTS),
     begin: async () => {
       for (const [from, to] of ways) network.cut(from, to)
     },
@@ -169,7 +175,7 @@ function cutPower({ cluster, random, log }: World, power: Power): Fault {
 /* Each as often as it stands here. */
 const OF_PROCESSES: readonly Make[] = [
   ...[kill, kill, kill, kill, killAll, stop, stop, halt, halt, haltAll],
-  ...[restartedAgain, starved, withoutFiles],
+  ...[restartedAgain, starved, withoutFiles, rackLost],
 ]
 const OF_LINKS: readonly Make[] = [
   ...[cutPair, cutOneWay, muteLeader, deafen, isolate, isolateWholly, isolateFromClients],
@@ -178,10 +184,13 @@ const OF_LINKS: readonly Make[] = [
 /** Three brokers have no other ways to hear each other. */
 const OF_LINKS_OF_MANY: readonly Make[] = [...OF_LINKS, cutInTwo, bridge, ring]
 const MANY = 4
-const OF_OPERATORS: readonly Make[] = [emptied, emptied, wiped, topicsComeAndGo]
-const OF_CLOCKS: readonly Make[] = [wrongClock, wrongClock]
+const OF_OPERATORS: readonly Make[] = [
+  ...[emptied, emptied, wiped, topicsComeAndGo],
+  ...[addressesChanged, fileDamaged, fileDamaged, fileDamaged],
+]
+const OF_CLOCKS: readonly Make[] = [wrongClock, wrongClock, clockAheadAtStart]
 const LINK_CHANCE = 0.4
-const OPERATOR_CHANCE = 0.2
+const OPERATOR_CHANCE = 0.3
 const SECOND_CHANCE = 0.15
 
 /** Faults that happen together: one that meets `victim`, where it meets one broker, and now and then a cut link beside. */

@@ -23,6 +23,7 @@ const HELP = `npm run chaos -- [options]
   --systems A,B the systems that clients use beside the topic: of limits, counters, due (delayed records and schedules), webhooks and
                 locks; or none (default: two of them, by the seed; none with --secure)
   --only TEXT   only faults whose name has this, such as 'kill'
+  --lasting N   the share of faults, from 0 to 1, that outlast every timeout; clients must make progress during them (default 0.3)
   --entry PATH  the program that brokers run, if it is another than the one that is built here
   --mutants     brokers that lack a rule: a run with the faults that show it has to find each
   --mutant TEXT the same with those alone whose name has this
@@ -41,6 +42,7 @@ const { values } = parseArgs({
     secure: { type: 'boolean', default: false },
     systems: { type: 'string' },
     only: { type: 'string', default: '' },
+    lasting: { type: 'string', default: '0.3' },
     entry: { type: 'string' },
     mutants: { type: 'boolean', default: false },
     mutant: { type: 'string' },
@@ -99,6 +101,7 @@ const report = await runChaos({
   systems,
   entry: values.entry ?? null,
   only: values.only,
+  lastingShare: Number(values.lasting),
   power,
   clocks,
   log: console.log,

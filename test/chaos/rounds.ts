@@ -1,6 +1,7 @@
 import { ClusterLoad, type LoadReport } from '../crash/cluster-load.ts'
 import { webhookSettings } from '../crash/webhooks/tried-webhooks.ts'
 import { BrokerCluster } from '../support/broker-cluster.ts'
+import { openCluster } from '../support/open-cluster.ts'
 import { seededRandom } from '../support/seeded-random.ts'
 import { sleep } from '../support/turns.ts'
 import type { Clocks } from './clocks/clocks.ts'
@@ -9,7 +10,12 @@ import { chooseFaults } from './faults.ts'
 import { KnownTroubles } from './known-troubles.ts'
 import type { ChaosNetwork } from './namespaces.ts'
 import type { Power } from './power/power.ts'
+import { rackOf } from './restarts.ts'
 import { TriedSystems } from './systems.ts'
+import { describe, readReplica, replicasOf } from './workloads/replica-reader.ts'
+import { eventually } from './workloads/workload.ts'
+import { Workloads } from './workloads/workloads.ts'
+import type { Fault } from './world.ts'
 
 /** The plan of a run: how long, and where. */
 interface ChaosPlan {
@@ -28,6 +34,8 @@ interface ChaosPlan {
   readonly entry: string | null
   /** Only faults whose name has this. */
   readonly only: string
+  /** The share of faults, from 0 to 1, that last longer than every timeout. */
+  readonly lastingShare: number
   /** Where it is there, all that happens is that it is cut. */
   readonly power: Power | null
   /** null: they stay right. */
@@ -50,7 +58,12 @@ const PEER_PORT = 9192
 const HTTP_PORT = 9644
 const SETTINGS = {
   'log.segment.bytes': '1048576',
+  'log.cleaner.backoff.ms': '1000',
+  'log.retention.check.interval.ms': '1000',
+  'log.scrub.interval.ms': '20000',
   'offsets.topic.num.partitions': '3',
+  'transaction.state.log.num.partitions': '3',
+  'replica.lag.time.max.ms': '10000',
   'group.initial.rebalance.delay.ms': '0',
   'group.min.session.timeout.ms': '500',
 }
@@ -64,6 +77,9 @@ const HTTP_SETTINGS = {
 const READY_MS_MAX = 120_000
 const LOAD_MS_MAX = 1500
 const FAULT_MS_MAX = 5000
+/** Longer than `broker.session.timeout.ms` (9 s), `replica.lag.time.max.ms` above and `delete.retention.ms`. */
+const LASTING_FAULT_MS = 12_000
+const REPAIR_MS_MAX = 90_000
 
 /** Has one fault after the other happen to a cluster under load, and checks at the end that every promise was kept. */
 export async function runChaos(plan: ChaosPlan): Promise<ChaosReport> {
@@ -75,6 +91,7 @@ export async function runChaos(plan: ChaosPlan): Promise<ChaosReport> {
     peerPort: PEER_PORT,
     ...(hasSystems && { httpPort: HTTP_PORT }),
     runThere: network.runOn(index + 1),
+    rack: rackOf(index + 1, plan.brokers),
   }))
   const cluster = new BrokerCluster({
     directory: plan.directory,
@@ -97,6 +114,9 @@ export async function runChaos(plan: ChaosPlan): Promise<ChaosReport> {
     await run.start()
     await run.faults()
     return await run.end()
+  } catch (error) {
+    for (const { rule, detail } of run.violations) plan.log(`${rule}: ${detail}`)
+    throw error
   } finally {
     run.abandon()
     await cluster.killAll()
@@ -108,6 +128,7 @@ class ChaosRun {
   readonly #cluster: BrokerCluster
   readonly #random: () => number
   readonly #load: ClusterLoad
+  readonly #workloads = new Workloads()
   readonly #troubles: KnownTroubles
   readonly #startedMs = performance.now()
   #systems: TriedSystems | null = null
@@ -137,10 +158,17 @@ class ChaosRun {
       troubles: this.#troubles,
     })
     await this.#load.start()
+    await this.#workloads.start(this.#cluster.bootstrap, seededRandom(this.#plan.seed))
     this.#log('all brokers are in sync')
   }
 
+  /** Violations found before the end of the run. */
+  get violations(): ChaosReport['violations'] {
+    return this.#workloads.violations
+  }
+
   abandon(): void {
+    this.#workloads.close()
     this.#systems?.abandon()
   }
 
@@ -160,7 +188,8 @@ class ChaosRun {
     const log = (line: string): void => this.#log(line)
     const inSync = (): Promise<void> => this.#load.inSync()
     const given = { cluster: this.#cluster, network, only, power, clocks }
-    const world = { ...given, random, log, inSync, topic: TOPIC }
+    const verifyReplicas = (): Promise<void> => this.#verifyReplicas()
+    const world = { ...given, random, log, inSync, verifyReplicas, topic: TOPIC }
     const faults = chooseFaults(world, victim > 0 ? victim : 1)
     const victims = faults.flatMap((fault) => fault.victims)
     const lost = [...leaders].filter(([, leader]) => victims.includes(leader)).map(([partition]) => partition)
@@ -168,13 +197,13 @@ class ChaosRun {
     const names = faults.map(({ name }) => name).join(' and ')
     this.#log(`${round}: ${names}; without their leader: ${lost.join(' ') || 'none'}`)
     for (const fault of faults) await this.#troubles.begin(fault)
-    await sleep(random() * FAULT_MS_MAX)
+    await this.#hold(round, faults)
     await Promise.all(faults.map((fault) => this.#troubles.end(fault)))
     this.#log(`${round}: over`)
     await this.#load.checkCommits()
     this.#log(`${round}: the offsets of the group are read`)
     const last = await this.#load.progress()
-    await this.#systems!.progress()
+    await Promise.all([this.#systems!.progress(), this.#workloads.progress()])
     const gaps = [...this.#load.gaps.settle(performance.now())].map(
       ([partition, ms]) => `${partition}: ${ms.toFixed(0)}`,
     )
@@ -183,7 +212,35 @@ class ChaosRun {
     if (this.#plan.systems.length > 0) this.#log(`${round}: answers: ${this.#systems!.answers}`)
   }
 
+  /** Keeps the faults active. During a lasting fault that leaves a majority connected, clients must make progress. */
+  async #hold(round: number, faults: readonly Fault[]): Promise<void> {
+    const shortMs = this.#random() * FAULT_MS_MAX
+    const isLasting = this.#random() < this.#plan.lastingShare || faults.some((fault) => fault.isLasting)
+    await sleep(isLasting ? LASTING_FAULT_MS : shortMs)
+    if (!isLasting || faults.length > 1 || faults[0]!.allowsProgress !== true) return
+    this.#log(`${round}: waiting for progress during the fault`)
+    await Promise.all([this.#load.progress(), this.#workloads.progress(), this.#systems!.progress()])
+  }
+
+  async #verifyReplicas(): Promise<void> {
+    const client = await openCluster(this.#cluster.bootstrap)
+    try {
+      for (const replica of await replicasOf(client, TOPIC)) {
+        const complaint = await eventually(async () => {
+          const { records, endOffset } = await readReplica(client, replica)
+          return records.length === endOffset ? null : `${describe(replica)} has a gap`
+        }, REPAIR_MS_MAX)
+        if (complaint !== null) throw new Error(`not repaired within ${REPAIR_MS_MAX} ms: ${complaint}`)
+      }
+    } finally {
+      client.close()
+    }
+    await this.#workloads.verify()
+    await this.#load.inSync()
+  }
+
   async end(): Promise<ChaosReport> {
+    const wrongReplicas = await this.#workloads.finish()
     // One after the other: a machine that others use up has enough to do.
     await this.#load.settle()
     await this.#systems!.settle()
@@ -191,7 +248,7 @@ class ChaosRun {
     const directories = this.#cluster.ids.map((id) => this.#cluster.dataDirectoryOf(id))
     const differences = await compareCopies(directories, TOPIC, PARTITIONS)
     const broken = await this.#systems!.judge()
-    const violations = [...report.violations, ...differences, ...broken]
+    const violations = [...report.violations, ...wrongReplicas, ...differences, ...broken]
     return { ...report, rounds: this.#rounds, answers: this.#systems!.answers, violations }
   }
 }

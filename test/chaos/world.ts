@@ -13,6 +13,8 @@ export interface World {
   readonly topic: string
   /** Resolves when every broker has every record of it. */
   readonly inSync: () => Promise<void>
+  /** Waits until every replica serves what clients wrote, and records a violation if one does not. */
+  readonly verifyReplicas: () => Promise<void>
   /** Only faults whose name has this. */
   readonly only: string
   /** Where it is there, all that happens is that all brokers lose it. */
@@ -28,6 +30,10 @@ export interface Fault {
   readonly victims: readonly number[]
   /** Whether one broker is killed, and nothing else: others are to lead soon. */
   readonly isKilledLeader?: boolean
+  /** A majority stays connected and clients reach it, so every client must make progress during the fault. */
+  readonly allowsProgress?: boolean
+  /** The fault shows nothing unless it outlasts the brokers' timeouts. */
+  readonly isLasting?: boolean
   begin(): Promise<void>
   end(): Promise<void>
 }

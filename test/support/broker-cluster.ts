@@ -11,6 +11,7 @@ interface BrokerHost {
   /** Not said: it serves no HTTP. */
   readonly httpPort?: number
   readonly runThere?: readonly string[]
+  readonly rack?: string
 }
 
 interface BrokerClusterOptions {
@@ -47,6 +48,7 @@ export class BrokerCluster {
   readonly #running = new Map<number, BrokerProcess>()
   #wasStarted = false
   #isFounded = false
+  #peerPortShift = 0
 
   constructor(options: BrokerClusterOptions) {
     this.#options = options
@@ -97,7 +99,8 @@ export class BrokerCluster {
 
   #optionsOf(id: number) {
     const { settings, configOf = null, environmentOf, hosts, logLevel, entryOf, readyMs } = this.#options
-    const { host, port, peerPort, httpPort, runThere = [] } = hosts[id - 1]!
+    const { host, port, httpPort, rack, runThere = [] } = hosts[id - 1]!
+    const peerPort = hosts[id - 1]!.peerPort + this.#peerPortShift
     // The first founds the cluster. Later it joins the others, should it have lost its disk.
     const joined = id > 1 ? hosts[0] : this.#isFounded ? hosts[1] : undefined
     return {
@@ -106,8 +109,11 @@ export class BrokerCluster {
       settings: {
         'peer.listener': `${host}:${peerPort}`,
         ...(httpPort !== undefined && { 'http.listener': `${host}:${httpPort}` }),
-        ...(joined !== undefined && { 'peer.join': `${joined.host}:${joined.peerPort}` }),
+        ...(joined !== undefined && {
+          'peer.join': `${joined.host}:${joined.peerPort + this.#peerPortShift}`,
+        }),
         'node.id': `${id}`,
+        ...(rack !== undefined && { 'broker.rack': rack }),
         // Some run at addresses of networks of their own.
         ...(configOf === null && { 'listeners.remote': 'true' }),
         ...(configOf !== null && {
@@ -123,6 +129,11 @@ export class BrokerCluster {
       ...(logLevel !== undefined && { logLevel }),
       ...(readyMs !== undefined && { readyMs }),
     }
+  }
+
+  /** Gives every broker a new peer port from its next start on. Only for brokers that each have their own host. */
+  changePeerPorts(): void {
+    this.#peerPortShift++
   }
 
   /** Ends it at once by SIGKILL. */

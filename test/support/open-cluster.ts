@@ -7,12 +7,17 @@ import { clientSecurity } from './client-security.ts'
 const DEFAULT_PORT = 9092
 
 /** The client of src/, for the brokers of a list with commas. */
-export async function openCluster(bootstrap: string, retry = RETRY_POLICY): Promise<Cluster> {
+export async function openCluster(
+  bootstrap: string,
+  retry = RETRY_POLICY,
+  timeouts: { readonly connectTimeoutMs?: number; readonly requestTimeoutMs?: number } = {},
+): Promise<Cluster> {
   const addresses = parseBootstrap(bootstrap, DEFAULT_PORT)!
   return await Cluster.open({
     bootstrap: addresses,
     environment: systemEnvironment,
     retry,
+    ...timeouts,
     ...clientSecurity(),
   })
 }

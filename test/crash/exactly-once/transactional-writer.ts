@@ -19,7 +19,8 @@ const PRODUCE_VERSION = 12
 
 interface TransactionalRecord extends Pick<RecordInput, 'timestamp' | 'headers'> {
   readonly key?: string
-  readonly value: string
+  /** null is a tombstone. */
+  readonly value: string | null
 }
 
 /**
@@ -62,7 +63,7 @@ export class TransactionalWriter {
       records: written.map(({ key = null, value, ...record }) => ({
         ...record,
         key: key === null ? null : Buffer.from(key),
-        value: Buffer.from(value),
+        value: value === null ? null : Buffer.from(value),
       })),
       isTransactional: true,
       baseSequence,
