@@ -8,6 +8,7 @@ export class Candidacy {
   readonly #granted = new Set<ReplicaId>()
   readonly #refused = new Set<ReplicaId>()
   readonly #askedAgain = new Set<ReplicaId>()
+  #hasRival = false
   #longer: { readonly replica: ReplicaId; readonly position: LogPosition } | null = null
 
   /** `position` is that of the candidate's log. */
@@ -49,9 +50,24 @@ export class Candidacy {
     return this.#longer?.replica ?? null
   }
 
+  /**
+   * Records that this pre-candidate has granted a pre-vote to another one that takes precedence. If both started an
+   * election now, they would split the votes, so this one waits for a heartbeat interval.
+   */
+  meetRival(): void {
+    this.#hasRival = true
+  }
+
+  /** Returns whether there is a rival to wait for, and forgets it. */
+  takeRival(): boolean {
+    const hasRival = this.#hasRival
+    this.#hasRival = false
+    return hasRival
+  }
+
   /** Whether everybody has answered and nobody has a longer log, so that there is nothing to wait for. */
   isLongestOf(voters: Voters): boolean {
-    if (this.#longer !== null) return false
+    if (this.#longer !== null || this.#hasRival) return false
     return allVoters(voters).every((voter) => this.#granted.has(voter) || this.#refused.has(voter))
   }
 }

@@ -153,6 +153,7 @@ export class RaftGroup {
   beat(): void {
     const role = this.#role
     if (role.name !== 'pre-candidate' || !role.candidacy.isWonIn(this.#electors)) return
+    if (role.candidacy.takeRival()) return
     const { longest } = role.candidacy
     if (longest === null || role.heldBack > 0) this.#campaign()
     else {
@@ -261,7 +262,7 @@ export class RaftGroup {
     if (this.#role.name !== 'leader') return this.#leadership === null ? 'not-leader' : 'unsettled'
     const mark = this.#role.leadership.beginningOfChange(this.#commit, voters)
     if (mark === null) return 'changing-voters'
-    this.#addMark(mark)
+    this.#changes.push({ type: 'mark', mark })
     return null
   }
 
@@ -326,10 +327,6 @@ export class RaftGroup {
     this.#messages.push(message)
   }
 
-  #addMark(mark: Mark): void {
-    this.#changes.push({ type: 'mark', mark })
-  }
-
   /** Only a voter whose log has all that it once claimed to hold. */
   #mayStand(): boolean {
     if (this.#log.isYielding || !mayBeVoter(this.#log, this.#commit, this.self)) return false
@@ -356,6 +353,8 @@ export class RaftGroup {
 
   #answerPreVote(request: VoteRequest, isNeedless: boolean): void {
     const isGranted = request.term > this.term && !isNeedless && this.#mayVoteFor(request)
+    const role = this.#role
+    if (isGranted && request.from < this.self && role.name === 'pre-candidate') role.candidacy.meetRival()
     this.#answerVote(request.from, isGranted ? request.term : this.term, true, isGranted)
   }
 
@@ -396,7 +395,8 @@ export class RaftGroup {
     const { current, old } = electors
     this.#become({ name: 'elected', leadership: new Leadership(this.self, this.#log) })
     const startOffset = this.#log.endOffset
-    this.#addMark({ term: this.term, minor: 0, startOffset, voters: current, oldVoters: old })
+    const mark: Mark = { term: this.term, minor: 0, startOffset, voters: current, oldVoters: old }
+    this.#changes.push({ type: 'mark', mark })
   }
 
   #hearLeader(message: Extract<Message, { type: 'append' | 'heartbeat' | 'reset' | 'reminder' }>): void {
@@ -477,7 +477,7 @@ export class RaftGroup {
   #endChange(leadership: Leadership): void {
     const mark = leadership.endOfChange(this.#commit)
     if (mark !== null && this.#options.mayEndChange?.() !== false) {
-      this.#addMark(mark)
+      this.#changes.push({ type: 'mark', mark })
       return
     }
     const { current, old } = this.voters
