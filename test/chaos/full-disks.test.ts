@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
+import { defaultApiVersionsRequest } from '../../src/protocol/generated/connection.ts'
 import { batchBytes } from '../../src/protocol/record-batch.ts'
 import { decodeRecords } from '../../src/protocol/records.ts'
 import { type BrokerProcess, startBroker } from '../support/broker-process.ts'
@@ -43,7 +44,10 @@ async function startedOn(disks: readonly string[]): Promise<readonly WireClient[
     }
     brokers.push(await startBroker({ dataDirectory, settings }))
   }
-  return Promise.all(brokers.map(({ port }) => WireClient.open(port)))
+  const clients = await Promise.all(brokers.map(({ port }) => WireClient.open(port)))
+  // A broker closes a connection that stays silent after it is opened.
+  for (const client of clients) await client.call('ApiVersions', 0, defaultApiVersionsRequest())
+  return clients
 }
 
 /** Produces wherever it is taken. Resolves to the offset; null: nobody took it so often. */

@@ -1,5 +1,6 @@
 import { ManualEnvironment } from '../../src/base/environment.ts'
 import type { System } from '../../src/machine/system/system.ts'
+import { defaultApiVersionsRequest } from '../../src/protocol/generated/connection.ts'
 import { defaultMetadataRequest } from '../../src/protocol/generated/metadata.ts'
 import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import { batchOf, createTopics, produce } from './data-requests.ts'
@@ -55,6 +56,8 @@ export class MemoryCluster {
     const around = { environment, logger, fileSystem, systems }
     const broker = await this.done(MemoryBroker.start(settings, around))
     const member = { broker, client: await broker.connect(), lines, system: environment }
+    // The broker closes a connection that stays silent after it is opened.
+    await this.done(member.client.call('ApiVersions', 0, defaultApiVersionsRequest()))
     this.members.push(member)
     return member
   }
