@@ -4,7 +4,7 @@ import { TransactionalWriter } from '../../crash/exactly-once/transactional-writ
 import { describe, type ReplicaLocation, readReplica, replicasOf } from './replica-reader.ts'
 import { eventually, type Workload, type WorkloadContext } from './workload.ts'
 
-export const TABLE_TOPIC = 'chaos-table'
+const TABLE_TOPIC = 'chaos-table'
 const PARTITIONS = 2
 const CONFIGS = {
   'cleanup.policy': 'compact',

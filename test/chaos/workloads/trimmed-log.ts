@@ -7,7 +7,7 @@ import { errorName } from '../../../src/protocol/error-codes.ts'
 import { describe, fetchFrom, type ReplicaLocation, readReplica, replicasOf } from './replica-reader.ts'
 import { eventually, PATIENCE_MS, type Workload, type WorkloadContext } from './workload.ts'
 
-export const TRIMMED_TOPIC = 'chaos-trimmed'
+const TRIMMED_TOPIC = 'chaos-trimmed'
 /** Enough for every broker of five to lead one. */
 const PARTITIONS = 5
 const KEPT_RECORDS = 10

@@ -13,7 +13,7 @@ export interface Workload {
   verify(): Promise<void>
 }
 
-/** What a workload needs from the run. */
+/** The parts of a chaos run that a workload uses. */
 export interface WorkloadContext {
   readonly client: Cluster
   readonly random: () => number
