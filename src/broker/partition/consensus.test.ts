@@ -73,6 +73,8 @@ describe('the replicas of a partition', () => {
       await group.elect(first!)
       for (let index = 0; index < 20; index++) group.produce(first!, `value ${index}`)
       await group.settle()
+      // Without segment summaries, a lost first file cannot be treated as a gap, and the log is discarded.
+      third!.partition!.log.batches.summaries.retain([])
       third!.directory.journal.writeClaims()
       await group.settle()
       group.stop(third!, false)

@@ -97,6 +97,8 @@ it('a replica that voted alone once is filled again after damage, however often 
   first!.partition!.replica.consensus.changeVoters(voters)
   await group.settle()
   await group.elect(second!)
+  // Without segment summaries, a lost first file cannot be treated as a gap, and the log is discarded.
+  first!.partition!.log.batches.summaries.retain([])
   first!.directory.journal.writeClaims()
   await group.settle()
   group.stop(first!, false)

@@ -5,8 +5,10 @@ import { wholeBatchesIn } from '../../protocol/record-batch-run.ts'
 import type { LostOffsets } from '../../storage/log/corruptions.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Segment } from '../../storage/log/segment.ts'
+import { rebuildAbortedTransactions } from '../../storage/log/state-restore.ts'
 import { type BatchSource, SegmentMend } from '../../storage/recovery/segment-mend.ts'
 import type { Partition } from './partition.ts'
+import { producerHooks } from './producer-hooks.ts'
 import type { PartitionRegistry } from './registry.ts'
 
 /** The delay before a failed repair is retried. It doubles after each attempt, up to the maximum. */
@@ -132,7 +134,7 @@ export class Healer {
     if (!log.batches.segments.list.includes(segment)) {
       // Compaction may have moved the corrupt batch to another segment.
       this.addCorrupt(partition)
-      return true
+      return await this.#rebuildAborted(partition)
     }
     await this.#handOver(partition)
     // Only committed records are the same on all replicas. After a restart, the high watermark is not known at first.
@@ -154,10 +156,23 @@ export class Healer {
         })
       }
       if (outcome === 'unavailable') this.#giveWay(damaged)
-      return outcome !== 'unavailable'
+      return outcome !== 'unavailable' && (await this.#rebuildAborted(partition))
     } catch (error) {
       if (error instanceof AssertionError) throw error
       this.#logger.warn('failed to repair a corrupt segment', { ...fields, reason: String(error) })
+      return false
+    }
+  }
+
+  /** Rebuilds a `.txnindex` file that was lost together with a segment. Resolves to false if that must be retried. */
+  async #rebuildAborted({ log, topic, index }: Partition): Promise<boolean> {
+    try {
+      await rebuildAbortedTransactions(log.batches, producerHooks().hooks)
+      return true
+    } catch (error) {
+      if (error instanceof AssertionError) throw error
+      const fields = { topic, partition: index, reason: String(error) }
+      this.#logger.warn('failed to rebuild the index of aborted transactions', fields)
       return false
     }
   }

@@ -235,7 +235,8 @@ export class Partition {
     const isCommitted = isolation === 'committed'
     // Until the cut is done it is not known where open transactions begin, and which were aborted.
     if (isCommitted && this.log.replica.isCutting) return failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE)
-    if (isCommitted && this.log.replica.isStateLost) return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
+    if (isCommitted && (this.log.replica.isStateLost || offset < this.log.batches.aborted.incompleteEnd))
+      return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
     if (offset >= end || (maxBytes <= 0 && !atLeastOne))
       return this.#readOf(EMPTY_SOURCE, offset, isCommitted ? NO_TRANSACTIONS : null)
     const limit = Math.min(end, this.log.corruptions.readEnd(offset))

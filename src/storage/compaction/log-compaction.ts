@@ -123,7 +123,8 @@ export class LogCompaction {
 
   /** The stretch that is to be compacted; null where there is none. */
   async candidate(limits: CompactionLimits): Promise<CompactionCandidate | null> {
-    if (this.#log.refusal() !== null) return null
+    // With an incomplete index, an aborted record could replace the committed value of its key.
+    if (this.#log.refusal() !== null || this.#aborted.incompleteEnd > this.#log.startOffset) return null
     const { list } = this.#segments
     const dirtyFrom = this.firstDirtyOffset
     const committedEnd = Math.min(this.#log.highWatermark, this.#log.durableEndOffset)

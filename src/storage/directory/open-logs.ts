@@ -46,6 +46,7 @@ export async function openLogs(
     const cleanedEnd = known === null ? listed : (known.cleanedEnd ?? (listed === null ? null : 0))
     const opened = await openPartition(options, context, adoption, name, known, {
       cleanedEnd,
+      purgedEnd: (known?.cleanedEnd ?? null) === null ? (listed ?? 0) : 0,
       isMissing: offline.has(name),
     })
     if (opened === null) return
@@ -67,7 +68,7 @@ async function openPartition(
   adoption: Adoption,
   name: string,
   known: JournalGroup | null,
-  state: { readonly cleanedEnd: number | null; readonly isMissing: boolean },
+  state: { readonly cleanedEnd: number | null; readonly purgedEnd: number; readonly isMissing: boolean },
 ): Promise<{ log: Log; report: RecoveryReport } | null> {
   const { journal } = context
   const path = `${options.path}/${name}`

@@ -120,20 +120,21 @@ export class LogSnapshots {
    * Restores the newest snapshot that can be used; resolves to the offset from which batches must be seen again. The
    * first segment begins at `firstOffset`, which may lie below the start of the log. One that others came before has
    * the snapshot that it began with: that is written before its file is made, and not pruned. `names` are those in the
-   * directory, and snapshots after `offsetMax` are skipped.
+   * directory, and snapshots outside of `usable` (inclusive) are skipped.
    */
   async restore(
     firstOffset: number,
     endOffset: number,
     names: readonly string[],
-    offsetMax: number,
+    usable: { readonly offsetMin: number; readonly offsetMax: number },
   ): Promise<number> {
     this.forgetBeyond(endOffset)
     const offsets = snapshotsAmong(names)
     await removeSnapshotsBeyond(this.#fileSystem, this.#directory, endOffset, offsets)
     const turn = new Turn(this.#context.environment)
     for (const offset of offsets.reverse()) {
-      if (offset < firstOffset || offset > Math.min(endOffset, offsetMax)) continue
+      if (offset < firstOffset || offset > endOffset) continue
+      if (offset < usable.offsetMin || offset > usable.offsetMax) continue
       const snapshot = await readSnapshot(this.#fileSystem, this.#directory, offset)
       if (snapshot !== null && (await this.hooks.restore(snapshot, offset, turn))) return offset
     }

@@ -22,7 +22,9 @@ export function countExpiredSegments(
   }
   let count = 0
   for (const segment of segments) {
-    if (segment.byteLength === 0 || segment.endOffset > limits.highWatermark) break
+    // An earlier segment is empty only if its file was lost. It must not keep the segments after it forever.
+    const isEmptyTail = segment.byteLength === 0 && count === segments.length - 1
+    if (isEmptyTail || segment.endOffset > limits.highWatermark) break
     const isTooOld = limits.retentionMs >= 0 && limits.nowMs - segment.timestampMs > limits.retentionMs
     const isSurplus = surplusBytes >= segment.byteLength
     if (!isTooOld && !isSurplus) break

@@ -96,13 +96,16 @@ export class TransactionIndex {
   readonly #directory: string
   readonly #checksums: Checksums | null
   /** The entries by the offset of the marker. */
-  readonly #entries: AbortedTransaction[] = []
+  #entries: AbortedTransaction[] = []
   /** Number of the first entries that are in the files, durably. */
   #persistedCount = 0
   /** The file that what comes next is put behind; any other is written anew. */
   #tail = noTail()
   /** Segments whose file tells of more than is known: of what a crash has torn, or has taken from the end of the log. */
   readonly #stale = new Set<number>()
+  /** Segments whose file failed verification and cannot be rebuilt yet. These files are neither read nor written. */
+  #unverified: number[] = []
+  #incompleteEnd = 0
   #persisting: Promise<void> = Promise.resolve()
 
   constructor(fileSystem: FileSystem, directory: string, checksums: Checksums | null = null) {
@@ -115,13 +118,38 @@ export class TransactionIndex {
     return this.#entries.length
   }
 
+  /** Transactions that were aborted below this offset may be missing, so nothing below it is known to be committed. */
+  get incompleteEnd(): number {
+    return this.#incompleteEnd
+  }
+
+  /** The base offset of the first segment whose transactions are missing. */
+  get incompleteFrom(): number {
+    return this.#unverified[0] ?? 0
+  }
+
+  /** Replaces the entries from `incompleteFrom` to `incompleteEnd` with those of a replay. `persist` writes them. */
+  complete(found: readonly AbortedTransaction[]): Promise<void> {
+    return this.#enqueue(async () => {
+      if (this.#incompleteEnd === 0) return
+      const before = this.#entries
+      const head = before.slice(0, this.#indexOf(this.incompleteFrom))
+      this.#entries = head.concat(found, before.slice(this.#indexOf(this.#incompleteEnd)))
+      this.#persistedCount += this.#entries.length - before.length
+      for (const baseOffset of this.#unverified.splice(0)) this.#stale.add(baseOffset)
+      this.#incompleteEnd = 0
+    }, false)
+  }
+
   /**
    * Compares the files of the segments at `baseOffsets` with their checksums. Resolves to the base offset of the first
    * segment whose file is lost or differs, or to infinity. The caller must replay the log from that offset or an earlier
-   * one; `persist` then rewrites the files. `names` lists the directory.
+   * one; `persist` then rewrites the files. `names` lists the directory. Segments below `gapEnd` cannot be replayed: if one
+   * of their files differs, the index stays incomplete until `complete` is called.
    */
-  async verify(baseOffsets: readonly number[], names: readonly string[]): Promise<number> {
+  async verify(baseOffsets: readonly number[], names: readonly string[], gapEnd = 0): Promise<number> {
     await this.#persisting
+    const unverified: number[] = []
     const present = new Set(names.map((name) => offsetOfName(name, TRANSACTION_INDEX_SUFFIX)))
     let verifiedEnd = Number.POSITIVE_INFINITY
     for (const baseOffset of baseOffsets) {
@@ -129,9 +157,15 @@ export class TransactionIndex {
         ? await txnIndexCrcOf(this.#fileSystem, this.#directory, baseOffset)
         : 0
       if (crc === this.#checksums?.txnIndexCrc(baseOffset)) continue
+      if (baseOffset < gapEnd) {
+        unverified.push(baseOffset)
+        continue
+      }
       this.#stale.add(baseOffset)
       verifiedEnd = Math.min(verifiedEnd, baseOffset)
     }
+    this.#unverified = unverified
+    this.#incompleteEnd = unverified.length > 0 ? gapEnd : 0
     return verifiedEnd
   }
 
@@ -146,6 +180,7 @@ export class TransactionIndex {
     for (const name of names ?? (await this.#fileSystem.list(this.#directory))) {
       const baseOffset = offsetOfName(name, TRANSACTION_INDEX_SUFFIX)
       if (baseOffset === null || (baseOffset >= endOffset && this.#stale.has(baseOffset))) continue
+      if (this.#unverified.includes(baseOffset)) continue
       const file = await this.#fileSystem.open(`${this.#directory}/${name}`, 'read')
       try {
         const length = await this.#loadFile(file, baseOffset, startOffset, endOffset)

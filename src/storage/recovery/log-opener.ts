@@ -54,6 +54,8 @@ interface LogToOpen {
   readonly wasClosed: boolean
   /** The offset up to which the log has been compacted; null: never. */
   readonly cleanedEnd: number | null
+  /** The offset up to which Kafka or an older build may have purged tombstones and markers without a journal record. */
+  readonly purgedEnd: number
 }
 
 /** Opens a log: finds its segments, makes sure of its end, and brings the hooks up to it. */
@@ -104,6 +106,7 @@ class LogOpening {
     }
     const startOffset = group?.startOffset ?? this.#request.startOffset ?? this.#segments[0]?.baseOffset ?? 0
     await this.#removeBelow(startOffset)
+    if (group !== null) await this.#listing.recreateFirst(this.#segments, this.#fileBytes, group)
     const firstBase = this.#segments[0]?.baseOffset ?? startOffset
     if (this.#segments.length === 0) this.#segments.push(this.#listing.create(startOffset))
     const outcome = await this.#recover()
@@ -144,6 +147,7 @@ class LogOpening {
       damage: this.#fault,
       cleanedEnd: this.#request.cleanedEnd,
     })
+    log.batches.raisePurgedEnd(Math.min(this.#request.purgedEnd, log.endOffset))
     await this.#restoreState(log)
     const { endOffset } = log
     const fault = log.damage

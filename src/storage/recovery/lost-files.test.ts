@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { flush, kept, NOW_MS, openCompacted } from '../../../test/support/compacted-log.ts'
+import { fill, flush, kept, NOW_MS, openCompacted } from '../../../test/support/compacted-log.ts'
 import { appendKeyed, appendMarker, compact, readCommitted } from '../../../test/support/compaction.ts'
 import { baseOffsets, openDirectory, readBytes } from '../../../test/support/storage.ts'
+import { Turn } from '../../base/turn.ts'
 import { producerHooks } from '../../broker/partition/producer-hooks.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { replaceFile } from '../files/file-system.ts'
@@ -186,6 +187,58 @@ it("a gap that Kafka's cleaner left between segments is not damage in an importe
     disk = disk.kill()
   }
 })
+
+it('a lost segment does not stop retention', async () => {
+  const config = { segmentBytesMax: 400, deletes: true, retentionMs: 1000 }
+  const opened = await openCompacted(new MemoryFileSystem(), config)
+  fill(opened, 20)
+  await opened.directory.close()
+  const disk = opened.fileSystem.kill()
+  await disk.unlink((await pathsOf(disk, '.log'))[1]!)
+  const { log } = await openCompacted(disk, config)
+  await log.applyRetention(NOW_MS + 2000)
+  expect([log.startOffset, log.corruptions.count]).toEqual([20, 0])
+})
+
+it('compaction waits while a .txnindex that was lost with its segment cannot be rebuilt', async () => {
+  const disk = await written('close')
+  const path = (await pathsOf(disk, '.log'))[2]!
+  for (const suffix of ['.log', '.txnindex']) await disk.unlink(path.replace('.log', suffix))
+  await (await openCompacted(disk, CONFIG)).directory.close()
+  const { log, producers } = await openCompacted(disk.kill(), CONFIG)
+  expect([log.damage, log.batches.aborted.incompleteEnd > 0]).toEqual([null, true])
+  expect(await compact(log, producers)).toBe(null)
+})
+
+it.each(['.txnindex', 'raft.'])(
+  'a transaction whose marker was purged stays closed if %s is lost',
+  async (lost) => {
+    const opened = await openCompacted(new MemoryFileSystem(), CONFIG)
+    const { log, producers, directory, environment } = opened
+    const expired = { producerId: 7, sequence: 0, isTransactional: true }
+    const active = { ...expired, producerId: 8 }
+    // The large records keep the segments apart. The snapshot of the second segment lists an open transaction.
+    appendKeyed(log, producers, [{ key: 'first', value: 'x'.repeat(700) }])
+    appendKeyed(log, producers, [{ key: 'a', value: 'x' }], { writer: expired })
+    appendKeyed(log, producers, [{ key: 'last', value: 'x' }])
+    appendKeyed(log, producers, [{ key: 'second', value: 'x'.repeat(700) }])
+    appendMarker(log, producers, expired, true)
+    await producers.expire(NOW_MS + 2000, 1000, new Turn(environment))
+    appendKeyed(log, producers, [{ key: 'b', value: 'x' }], { writer: active })
+    appendMarker(log, producers, active, false)
+    for (let pass = 0; pass < 6; pass++) {
+      appendKeyed(log, producers, [{ key: 'a', value: 'x'.repeat(700) }])
+      await flush(opened)
+      await compact(log, producers, { ...kept(opened), nowMs: NOW_MS + 2000 * pass })
+    }
+    expect(log.batches.purgedEnd).toBe(5)
+    await directory.close()
+    const disk = opened.fileSystem.kill()
+    for (const path of await pathsOf(disk, '')) if (path.includes(lost)) await disk.unlink(path)
+    const restored = await openCompacted(disk, CONFIG)
+    expect(restored.producers.firstOpenOffset(restored.log.endOffset)).toBe(null)
+  },
+)
 
 it('a journal that was truncated after a clean shutdown is rejected', async () => {
   const disk = await written('close')

@@ -1,6 +1,8 @@
+import { hasOtherVoters } from '../../base/marks.ts'
 import { emptyBatch } from '../../protocol/record-batch.ts'
 import { DELETED_SUFFIX, offsetOfName } from '../files/file-names.ts'
 import { writeFully } from '../files/file-system.ts'
+import type { JournalGroup } from '../journal/journal-record.ts'
 import type { LogContext } from '../log/log-context.ts'
 import { Segment } from '../log/segment.ts'
 import type { SegmentSummaries } from '../log/segment-summaries.ts'
@@ -86,6 +88,25 @@ export class SegmentListing {
       segment.endOffset = next
       segment.missingFrom = dataEnd < next ? dataEnd : null
     }
+  }
+
+  /**
+   * Inserts an empty file for the lost first segment of a replicated log, which then is a gap like any other. Otherwise
+   * the replica would discard its later segments, although the other replicas may have lost the same file.
+   */
+  async recreateFirst(
+    segments: Segment[],
+    fileBytes: Map<Segment, number>,
+    group: JournalGroup,
+  ): Promise<void> {
+    const { startOffset, marks, replicaId } = group
+    if ((segments[0]?.baseOffset ?? 0) <= startOffset || !hasOtherVoters(marks.last(), replicaId)) return
+    let lost = -1
+    for (const base of group.segments.keys()) if (base <= startOffset) lost = Math.max(lost, base)
+    if (lost < 0) return
+    const segment = await this.#recreate(lost)
+    segments.unshift(segment)
+    fileBytes.set(segment, 0)
   }
 
   async #recreate(baseOffset: number): Promise<Segment> {
