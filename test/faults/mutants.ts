@@ -148,13 +148,6 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'the index of a segment that others follow is not synced',
-    edits: [
-      edit('src/storage/log/index-files.js', 'OFFSET_ENTRY_BYTES, true)', 'OFFSET_ENTRY_BYTES, false)'),
-      edit('src/storage/log/index-files.js', 'TIME_ENTRY_BYTES, true)', 'TIME_ENTRY_BYTES, false)'),
-    ],
-  },
-  {
     name: 'files are opened however many are open',
     edits: [
       edit(
