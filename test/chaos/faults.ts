@@ -68,6 +68,7 @@ function cut(name: string, { network }: World, ways: readonly Way[], victims: re
     victims,
     // A leader that only its clients cannot reach remains the leader.
     allowsProgress: victims.length > 0 || !ways.flat().includes(CLIENTS),
+    leavesStaleBroker: victims.length > 0 && !ways.flat().includes(CLIENTS),
     begin: async () => {
       for (const [from, to] of ways) network.cut(from, to)
     },
