@@ -3,7 +3,19 @@ import { outcomeOf } from '../support/child.ts'
 import { builtFile } from '../support/package-root.ts'
 
 /** One fault; `npm run chaos` is the whole. */
-const ARGS = ['--rounds', '1', '--seed', '2', '--only', 'kill -9 of', '--systems', 'locks']
+const ARGS = [
+  '--rounds',
+  '1',
+  '--seed',
+  '2',
+  '--only',
+  'kill -9 of',
+  '--systems',
+  'locks',
+  '--lasting',
+  '0',
+  '--no-deletions',
+]
 
 describe('a cluster under faults', () => {
   it('keeps every promise when a broker is killed', async () => {

@@ -24,6 +24,7 @@ const HELP = `npm run chaos -- [options]
                 locks; or none (default: two of them, by the seed; none with --secure)
   --only TEXT   only faults whose name has this, such as 'kill'
   --lasting N   the share of faults, from 0 to 1, that outlast every timeout; clients must make progress during them (default 0.3)
+  --no-deletions  omit the workloads that delete keys, records and topics
   --entry PATH  the program that brokers run, if it is another than the one that is built here
   --mutants     brokers that lack a rule: a run with the faults that show it has to find each
   --mutant TEXT the same with those alone whose name has this
@@ -43,6 +44,7 @@ const { values } = parseArgs({
     systems: { type: 'string' },
     only: { type: 'string', default: '' },
     lasting: { type: 'string', default: '0.3' },
+    'no-deletions': { type: 'boolean', default: false },
     entry: { type: 'string' },
     mutants: { type: 'boolean', default: false },
     mutant: { type: 'string' },
@@ -101,6 +103,7 @@ const report = await runChaos({
   systems,
   entry: values.entry ?? null,
   only: values.only,
+  hasDeletions: !values['no-deletions'],
   lastingShare: Number(values.lasting),
   power,
   clocks,

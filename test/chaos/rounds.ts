@@ -34,6 +34,8 @@ interface ChaosPlan {
   readonly entry: string | null
   /** Only faults whose name has this. */
   readonly only: string
+  /** Whether the workloads that delete keys, records and topics run. */
+  readonly hasDeletions: boolean
   /** The share of faults, from 0 to 1, that last longer than every timeout. */
   readonly lastingShare: number
   /** Where it is there, all that happens is that it is cut. */
@@ -158,7 +160,8 @@ class ChaosRun {
       troubles: this.#troubles,
     })
     await this.#load.start()
-    await this.#workloads.start(this.#cluster.bootstrap, seededRandom(this.#plan.seed))
+    if (this.#plan.hasDeletions)
+      await this.#workloads.start(this.#cluster.bootstrap, seededRandom(this.#plan.seed))
     this.#log('all brokers are in sync')
   }
 

@@ -1,6 +1,10 @@
 import type { Kafka } from 'kafkajs'
+import { ClientError } from '../../src/client/client-error.ts'
+import type { Cluster } from '../../src/client/cluster.ts'
+import { listTopics } from '../../src/client/topic-admin.ts'
 import type { BrokerCluster } from '../support/broker-cluster.ts'
 import { openKafkajs } from '../support/client-security.ts'
+import { openCluster } from '../support/open-cluster.ts'
 import { CREATION_MS_MAX } from '../support/topics.ts'
 import { sleep } from '../support/turns.ts'
 import { checkHistory } from './checker.ts'
@@ -155,12 +159,22 @@ export class ClusterLoad {
 
   async #isWhole(): Promise<boolean> {
     const { topic, cluster } = this.#options
-    const { topics } = await this.asAdmin((admin) => admin.fetchTopicMetadata())
-    return topics.every(({ name, partitions }) =>
-      partitions.every(
-        ({ isr, replicas }) => isr.length >= (name === topic ? cluster.ids.length : replicas.length),
-      ),
-    )
+    let client: Cluster | undefined
+    try {
+      // kafkajs cannot list all topics while some are being deleted.
+      client = await openCluster(cluster.bootstrap)
+      return (await listTopics(client)).every(({ name, partitions }) =>
+        partitions.every(
+          ({ leaderId, inSync, replicas }) =>
+            leaderId >= 0 && inSync.length >= (name === topic ? cluster.ids.length : replicas.length),
+        ),
+      )
+    } catch (error) {
+      if (error instanceof ClientError && error.retriable) return false
+      throw error
+    } finally {
+      client?.close()
+    }
   }
 
   async #describe() {
