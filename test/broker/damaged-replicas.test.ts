@@ -63,12 +63,12 @@ describe('a replica whose log is found damaged at a start', () => {
       const disk = hurt.broker.fileSystem
       const before = await contentOf(leader.broker.fileSystem)
       await cluster.done(hurt.broker.restartInPlace(() => damage(disk)))
-      expect(hurt.lines.some((line) => line.includes('corrupt'))).toBe(true)
       let content = ''
       while (content !== before) {
         await cluster.pass(100)
         content = await contentOf(disk)
       }
+      expect(hurt.lines.join('\n')).toContain('corrupt')
     },
     30_000,
   )

@@ -64,8 +64,8 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     { seed: 2, options: { only: 'kill,isolate,slow', workloads: 'transactions' } },
     edit(
       'src/broker/coordinator/transactions/transaction-machine.js',
-      'of this.#records)\n            if (isDecided(record))',
-      'of this.#records)\n            if (false)',
+      'this.#unconfirmed.add(transactionalId);\n            if (isDecided(record))',
+      'this.#unconfirmed.add(transactionalId);\n            if (false)',
     ),
   ),
   mutant(
