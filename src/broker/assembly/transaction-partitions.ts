@@ -3,6 +3,7 @@ import type { LeaderCalls } from '../cluster/leader-calls.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
 import type { MarkerTargets, TransactionMarker } from '../coordinator/transactions/completions.ts'
 import { OFFSETS_TOPIC } from '../metadata/internal-topics.ts'
+import type { PartitionImage } from '../metadata/partition-image.ts'
 import type { ReadBarrier } from '../metadata/read-barrier.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/registry.ts'
@@ -11,7 +12,20 @@ import { flag, objectOf, whole } from '../peers/shapes.ts'
 /** The request for a marker in a partition that another broker leads. */
 const MARKER = 'write-marker'
 const INT16_MAX = 2 ** 15 - 1
-const isMarker = objectOf<TransactionMarker>({
+/** From this transaction version on, the producer epoch identifies the transaction that a marker ends (KIP-890). */
+const EPOCH_PER_TRANSACTION_SINCE = 2
+
+/**
+ * A marker for another broker. A coordinator retries after a lost connection, so the first request can arrive during the
+ * producer's next transaction. A leader closes the old connection before it serves the retry. If another leader served the
+ * retry, the leader epoch has changed, so a leader rejects markers for an earlier one and responds with its own.
+ */
+interface SentMarker extends TransactionMarker {
+  readonly leaderEpoch?: number
+}
+
+const isMarker = objectOf<SentMarker>({
+  leaderEpoch: (value): value is number | undefined => value === undefined || whole(-1)(value),
   producerId: whole(0),
   producerEpoch: whole(0, INT16_MAX),
   coordinatorEpoch: whole(-1, 2 ** 31 - 1),
@@ -27,6 +41,8 @@ export class TransactionPartitions implements MarkerTargets {
   readonly #groups: GroupCoordinator
   readonly #calls: LeaderCalls | null
   readonly #barrier: ReadBarrier
+  /** Leader epochs that leaders have returned, for partitions whose metadata is behind. */
+  readonly #leaderEpochs = new WeakMap<PartitionImage, number>()
 
   constructor(
     registry: PartitionRegistry,
@@ -38,15 +54,28 @@ export class TransactionPartitions implements MarkerTargets {
     this.#registry = registry
     this.#groups = groups
     this.#calls = calls
-    calls?.serve(MARKER, isMarker, (topic, index, marker) => this.#writeHere(topic, index, marker))
+    calls?.serve(MARKER, isMarker, async (topic, index, marker) => {
+      const leaderEpoch = registry.get(topic, index)?.replica.leaderEpoch ?? -1
+      const isLate = marker.leaderEpoch !== undefined && marker.leaderEpoch < leaderEpoch
+      return isLate ? leaderEpoch : this.#writeHere(topic, index, marker)
+    })
   }
 
   async write(topic: string, index: number, marker: TransactionMarker): Promise<ErrorName> {
     // The ID keeps a stale leader from writing the marker to the topic's predecessor.
-    const topicId = this.#registry.image?.topics.get(topic)?.id ?? null
-    const asked = this.#calls?.ask(MARKER, topic, index, marker, topicId) ?? null
+    const known = this.#registry.image?.topics.get(topic)
+    const partition = known?.partitions[index]
+    let sent: SentMarker = marker
+    if (partition !== undefined && marker.transactionVersion < EPOCH_PER_TRANSACTION_SINCE) {
+      const { leaderEpoch } = this.#registry.currentLeader(topic, index)
+      sent = { ...marker, leaderEpoch: Math.max(leaderEpoch, this.#leaderEpochs.get(partition) ?? -1) }
+    }
+    const asked = this.#calls?.ask(MARKER, topic, index, sent, known?.id ?? null) ?? null
     if (asked === null) return this.#writeHere(topic, index, marker)
-    return ((await asked) as ErrorName | undefined) ?? 'NOT_LEADER_OR_FOLLOWER'
+    const response = (await asked) as ErrorName | number | null | undefined
+    if (typeof response === 'string') return response
+    if (typeof response === 'number') this.#leaderEpochs.set(partition!, response)
+    return 'NOT_LEADER_OR_FOLLOWER'
   }
 
   async #writeHere(topic: string, index: number, marker: TransactionMarker): Promise<ErrorName> {

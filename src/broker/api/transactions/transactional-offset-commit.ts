@@ -69,7 +69,8 @@ async function commit(
   if (partition === undefined) return ERROR_CODES.COORDINATOR_NOT_AVAILABLE
   const { producerId, producerEpoch } = request
   const { leaderEpoch } = partition.replica
-  const admission = partition.admissions.begin(producerId, producerEpoch, false)
+  // With KIP-890, the marker of the previous transaction can arrive after this request and must not revoke it.
+  const admission = partition.admissions.begin(producerId, producerEpoch, apiVersion >= IMPLICIT_ADD_SINCE)
   try {
     const error = await admit(ports, request, partition, apiVersion)
     if (error !== 'NONE') return errorCodeOf(error, apiVersion)
