@@ -1,9 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { TransactionRig } from '../../../../test/support/transaction-rig.ts'
+import { until } from '../../../../test/support/turns.ts'
 import { ByteAccount } from '../../../base/byte-account.ts'
+import { encodeBatch } from '../../../protocol/records.ts'
+import { transactionCodec } from './transaction-codec.ts'
 import { TRANSACTION_CONFIG_DEFAULTS } from './transaction-config.ts'
 import { TransactionMachine } from './transaction-machine.ts'
 import type { ListCommand, ProducerEpoch } from './transaction-types.ts'
+import { EPOCH_MAX } from './transitions.ts'
 
 const A = [{ topic: 'a', partitions: [0] }]
 const B = [{ topic: 'b', partitions: [1, 2] }]
@@ -340,6 +344,35 @@ describe('after a restart', () => {
     void rig.init(next(producer))
     expect(rig.state).toBe('PrepareAbort 1000/2')
     expect((await rig.restart()).machine.records).toEqual(rig.machine.records)
+  })
+
+  it('does not let the report of written markers time out, because a retry could complete the next transaction', async () => {
+    const rig = await TransactionRig.start()
+    const producer = await rig.init()
+    await rig.add(producer, A)
+    await rig.end(producer, true)
+    rig.log.isAutoCommitting = false
+    const reply = rig.submit({ ...producer, kind: 'markers-written', transactionalId: 't' })
+    rig.environment.advance(6_000)
+    expect(await reply).toEqual({ kind: 'markers-written' })
+  })
+
+  it('gives a new producer ID to a producer whose last epoch was used up by a timeout', async () => {
+    const first = await TransactionRig.start()
+    await first.init(null, 1_000)
+    const record = { ...first.machine.records.get('t')!, producerId: 7, producerEpoch: EPOCH_MAX }
+    first.log.append(encodeBatch({ records: [transactionCodec.encode({ transactionalId: 't', record })] }))
+    const rig = await first.restart()
+    await rig.add(record, A, 2)
+    rig.environment.advance(20_000)
+    await until(() => rig.effects.length > 0, { environment: rig.environment })
+    await rig.complete()
+    expect(await rig.add(next(record), A, 2)).toBe('PRODUCER_FENCED')
+    expect((await rig.end(next(record), false, 2)).error).toBe('PRODUCER_FENCED')
+    const renewed = { error: 'NONE', producerId: 1000, producerEpoch: 0 }
+    expect(await rig.end(record, false, 2)).toMatchObject(renewed)
+    expect(await rig.end(record, false, 2)).toMatchObject(renewed)
+    expect(await rig.add(renewed, A, 2)).toBe('NONE')
   })
 
   it('a second report that markers are written changes nothing', async () => {

@@ -111,7 +111,9 @@ export class TransactionMachine
     this.#decidedAt = now
     const out = new Outcome()
     const reply = this.#decide(command, ticket, now, out)
-    if (reply !== null) out.replies.push({ ticket, reply })
+    // A reply that waited for its commit could time out. The retry could then complete the producer's next transaction.
+    const isVolatile = command.kind === 'markers-written'
+    if (reply !== null) out.replies.push({ ticket, reply, isVolatile })
     return out
   }
 
@@ -273,7 +275,7 @@ export class TransactionMachine
     return { kind, error: 'NONE', ...producerAfter(transition.record) }
   }
 
-  /** Once only: a second 'markers-written' for the same decision finds another state. */
+  /** Must be decided once per transaction: before KIP-890, consecutive transactions have the same producer ID and epoch. */
   #complete(command: MarkersWrittenCommand, now: Now, out: Outcome): void {
     const { transactionalId, producerId, producerEpoch } = command
     const record = this.#records.get(transactionalId)

@@ -184,7 +184,8 @@ export function verifyInTransaction(
 
 function producerError(record: TransactionRecord | undefined, producer: ProducerEpoch): ErrorName {
   if (record === undefined || record.producerId !== producer.producerId) return 'INVALID_PRODUCER_ID_MAPPING'
-  return record.producerEpoch === producer.producerEpoch ? 'NONE' : 'PRODUCER_FENCED'
+  const isCurrent = record.producerEpoch === producer.producerEpoch && record.producerEpoch <= EPOCH_MAX
+  return isCurrent ? 'NONE' : 'PRODUCER_FENCED'
 }
 
 /** EndTxn: of clients whose epoch stays (version 0), or that get a new one with the answer (version 2, G8). */
@@ -232,15 +233,25 @@ function endWithNewEpoch(
   if (command.producerId !== producerId && !isOverflowRetry) return answer('INVALID_PRODUCER_ID_MAPPING')
   const isRetry = isOverflowRetry || producerEpoch === command.producerEpoch + 1
   const isComplete = state === 'CompleteCommit' || state === 'CompleteAbort'
-  if (isComplete && isRetry)
-    return answer(
-      state === (command.isCommit ? 'CompleteCommit' : 'CompleteAbort') ? 'NONE' : 'INVALID_TXN_STATE',
-    )
-  if (producerEpoch !== command.producerEpoch) return answer('PRODUCER_FENCED')
+  if (isComplete && isRetry) return repeatedEnd(record, command, now)
+  if (producerEpoch !== command.producerEpoch || producerEpoch > EPOCH_MAX) return answer('PRODUCER_FENCED')
   if (state !== 'Ongoing' && command.isCommit) return answer('INVALID_TXN_STATE')
   if (producerEpoch >= EPOCH_MAX && command.freshProducerId === null) return NEEDS_PRODUCER_ID
   const started = state === 'Ongoing' ? record : { ...record, partitions: [], startedMs: now.wallMs }
   return decided(started, command, producerEpoch + 1, now)
+}
+
+/** Handles EndTxn for a completed transaction. If a timeout used up the last epoch, the producer gets a new ID. */
+function repeatedEnd(
+  record: TransactionRecord,
+  { isCommit, freshProducerId }: EndCommand,
+  now: Now,
+): Answer | Write | NeedsProducerId {
+  if (record.state !== (isCommit ? 'CompleteCommit' : 'CompleteAbort')) return answer('INVALID_TXN_STATE')
+  if (record.producerEpoch <= EPOCH_MAX) return answer('NONE')
+  if (freshProducerId === null) return NEEDS_PRODUCER_ID
+  const renewed = { producerId: freshProducerId, producerEpoch: 0, previousProducerId: record.producerId }
+  return { kind: 'write', record: { ...record, ...renewed, updatedMs: now.wallMs } }
 }
 
 function decided(record: TransactionRecord, command: EndCommand, producerEpoch: number, now: Now): Write {
