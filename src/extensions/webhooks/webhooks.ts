@@ -96,12 +96,13 @@ export class Webhooks {
   async startsOf(definition: Definition, known: Definition | null): Promise<readonly Start[] | null> {
     const topics = this.port.sourceTopics
     if (topics === null) return null
-    // A topic that gets no start position here is later delivered from its first record.
-    const hasUnknown = topicsOf(definition).some((name) => topics.find(name) === null)
-    if (hasUnknown && !(await topics.passBarrier())) return null
+    // A partition that gets no start position here would later ignore `starts_at`.
+    const former = known === null ? [] : topicsOf(known)
+    const added = topicsOf(definition).filter((name) => !former.includes(name))
+    if (added.length > 0 && !(await topics.passBarrier())) return null
     const asked: Promise<Start | null>[] = []
-    for (const name of topicsOf(definition)) {
-      const topic = (known === null ? [] : topicsOf(known)).includes(name) === true ? null : topics.find(name)
+    for (const name of added) {
+      const topic = topics.find(name)
       for (let partition = 0; partition < (topic?.partitionCount ?? 0); partition++) {
         const source = { topicId: topic!.topicId, partition }
         const isAtEnd = definition.starts_at !== 'earliest'
