@@ -1,6 +1,7 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { ZERO_UUID } from '../../src/base/uuid.ts'
 import type { MetadataFollower } from '../../src/broker/cluster/metadata-follower.ts'
+import { MetadataNode } from '../../src/broker/metadata/metadata-node.ts'
 import { delayed } from '../../src/extensions/delayed/system.ts'
 import { type ErrorName, errorName } from '../../src/protocol/error-codes.ts'
 import { defaultCreateTopicsRequestTopic } from '../../src/protocol/generated/topics.ts'
@@ -247,6 +248,31 @@ describe('delayed records', () => {
     expect((await cluster.done(produce(stale.client, 'brief', batchOf(['unread'])))).errorCode).toBe(0)
     await alter('brief', 'delayed.target', null)
     await cluster.done(stale.broker.restart())
+    await eventually(() => countIn('brief.dlq'), 1)
+  })
+
+  it('become dead letters if a metadata snapshot hides from their leader that delayed.target was set', async () => {
+    await createOn(controller, 'other.delay', { 'delayed.target': 'other' })
+    await cluster.leaderOf('__millrace_delayed')
+    await createOn(controller, 'brief.dlq')
+    await createOn(stale, 'brief')
+    await cluster.pass(1_500)
+    follower.pause()
+    await alter('brief', 'delayed.target', 'other')
+    expect((await cluster.done(produce(stale.client, 'brief', batchOf(['unread'])))).errorCode).toBe(0)
+    await alter('brief', 'delayed.target', null)
+    // An image that ends before the start of the log is replaced by a snapshot.
+    const behind = vi.spyOn(MetadataNode.prototype, 'shownEnd', 'get').mockReturnValue(-1)
+    const show = vi.spyOn(MetadataNode.prototype, 'show')
+    try {
+      follower.resume()
+      await cluster.until(() =>
+        show.mock.contexts.some((node) => (node as MetadataNode).image.nodeId === stale.broker.broker.nodeId),
+      )
+    } finally {
+      behind.mockRestore()
+      show.mockRestore()
+    }
     await eventually(() => countIn('brief.dlq'), 1)
   })
 

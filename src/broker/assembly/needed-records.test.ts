@@ -13,6 +13,8 @@ function rig(answers: (number | null)[]) {
   const system = {
     partitionCount: 4,
     partitionOf: () => 3,
+    isDrained: async () => true,
+    neededByAny: async () => null,
     neededFrom: async (_key: string, start: SourceStart) => {
       asked.push(start)
       return answers.shift() ?? null
@@ -24,7 +26,12 @@ function rig(answers: (number | null)[]) {
     ownerOf: () => 'a',
     beginDigest: null!,
   } as const
-  const readers = { isReading: () => readers.areBehind, areBehind: false }
+  const readers = {
+    isReading: () => readers.areBehind,
+    areBehind: false,
+    isUnchecked: () => false,
+    unreadFrom: () => null,
+  }
   const needed = new NeededRecords(system, sources, readers, environment)
   const log = { startOffset: 0, wantedStart: 9, retainedFrom: () => log.wantedStart }
   const partition = { config: {}, log, replica: { isLed: true } }

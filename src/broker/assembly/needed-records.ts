@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import type { SourceStart } from '../../machine/system/shell-command.ts'
 import type { OpenSystem, SystemSources } from '../../machine/system/system.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -15,17 +16,20 @@ interface Freedom {
   readonly fromMs: number
 }
 
-type AskedSystem = Pick<OpenSystem, 'neededFrom' | 'partitionCount' | 'partitionOf'>
+type AskedSystem = Pick<
+  OpenSystem,
+  'isDrained' | 'neededByAny' | 'neededFrom' | 'partitionCount' | 'partitionOf'
+>
 
-type Readers = Pick<SourceReaders, 'isReading'>
+type Readers = Pick<SourceReaders, 'isReading' | 'isUnchecked' | 'unreadFrom'>
 
-/** The records of its sources that one system will ask for again, which retention and compaction have to leave. */
+/** Keeps retention and compaction from removing records that a service has not processed yet or will read again. */
 export class NeededRecords {
   readonly #system: AskedSystem
   readonly #sources: SystemSources
   readonly #readers: Readers
   readonly #environment: Environment
-  readonly #freedoms = new WeakMap<Partition, Freedom>()
+  #freedoms = new WeakMap<Partition, Freedom>()
   /** Until when a machine is not asked that could not answer; monotonic. */
   readonly #silentUntilMs = new Map<number | null, number>()
 
@@ -45,6 +49,7 @@ export class NeededRecords {
     const isFormer = this.#isFormer(partition)
     // Without a topic of its own the system has never read anything.
     if (isFormer && this.#system.partitionCount === 0) return null
+    if (this.#sources.ownerOf === undefined) return this.#unreadFrom(partition, isFormer)
     // Compaction would take something away everywhere.
     const wantedStart = config.isCompacted
       ? replica.lastStableOffset
@@ -53,10 +58,22 @@ export class NeededRecords {
     return replica.isLed ? this.#ask(partition, wantedStart, isFormer) : Promise.resolve(0)
   }
 
-  /** The same for compaction, which each replica does by itself. No source of the system is compacted, but one that it has read once may be. */
+  /** Uses only the leader's own knowledge, so that retention can free a full disk on which the service is unavailable. */
+  #unreadFrom(partition: Partition, isFormer: boolean): Promise<number> | null {
+    if (!isFormer) return Promise.resolve(this.#readers.unreadFrom(partition) ?? 0)
+    return this.#readers.isUnchecked(partition) && !this.#isFree(partition) ? Promise.resolve(0) : null
+  }
+
+  /** Forgets which partitions the service does not need. Call this if changes of topic configs may have been missed. */
+  reset(): void {
+    this.#freedoms = new WeakMap()
+  }
+
+  /** The same as `from`, but for compaction, which also runs on followers. */
   compactedTo(partition: Partition): Promise<number> | null {
     const isFormer = this.#isFormer(partition)
-    if (isFormer && (this.#system.partitionCount === 0 || this.#isFree(partition))) return null
+    if (this.#system.partitionCount === 0) return isFormer ? null : Promise.resolve(0)
+    if (isFormer && this.#isFree(partition)) return null
     return this.#ask(partition, partition.log.startOffset, isFormer)
   }
 
@@ -66,10 +83,11 @@ export class NeededRecords {
 
   /** Has the system forget what lies before an offset, which a client wants deleted. Resolves to whether it has. */
   async forgetBefore({ topic, topicId, index, config }: Partition, startOffset: number): Promise<boolean> {
+    if (this.#sources.ownerOf === undefined) return true
     if (!this.#sources.reads(topic, config) || this.#system.partitionCount === 0) return true
     const source = { topicId, partition: index }
     const start = { source, startOffset, wantedStart: startOffset, isWanted: true }
-    return (await this.#system.neededFrom(this.#sources.ownerOf!(source, topic), start)) !== null
+    return (await this.#system.neededFrom(this.#sources.ownerOf(source, topic), start)) !== null
   }
 
   #isFree(partition: Partition): boolean {
@@ -85,11 +103,11 @@ export class NeededRecords {
     const { topic, topicId, index, config, log } = partition
     const source = { topicId, partition: index }
     const start = { source, startOffset: log.startOffset, wantedStart, isFormer }
-    const owner = this.#sources.ownerOf!(source, topic)
-    const machine = this.#system.partitionOf(owner)
+    const owner = this.#sources.ownerOf?.(source, topic) ?? null
+    const machine = owner === null ? null : this.#system.partitionOf(owner)
     const silentUntilMs = this.#silentUntilMs.get(machine) ?? 0
     if (isFormer && this.#environment.monotonicMs() < silentUntilMs) return 0
-    const neededFrom = await this.#system.neededFrom(owner, start)
+    const neededFrom = await this.#query(owner, start)
     if (neededFrom === null) {
       this.#silentUntilMs.set(machine, this.#environment.monotonicMs() + UNASKED_MS)
       return 0
@@ -98,5 +116,14 @@ export class NeededRecords {
     const fromMs = neededFrom === Number.POSITIVE_INFINITY ? 0 : Number.POSITIVE_INFINITY
     if (isFormer) this.#freedoms.set(partition, { config, fromMs })
     return neededFrom
+  }
+
+  /** Resolves to the first needed offset, or to null if a machine is unavailable. */
+  async #query(owner: string | null, start: SourceStart): Promise<number | null> {
+    // Followers and new leaders have no reader for a former source that is still being drained.
+    const isFormer = start.isFormer === true && (await this.#system.isDrained(start.source))
+    if (isFormer === null) return null
+    if (owner !== null) return this.#system.neededFrom(owner, { ...start, isFormer })
+    return isFormer ? Number.POSITIVE_INFINITY : this.#system.neededByAny({ ...start, isFormer })
   }
 }

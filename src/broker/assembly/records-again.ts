@@ -12,7 +12,7 @@ import { sourceConfigOf } from '../options/topic-config.ts'
 import type { BatchThreads } from '../partition/batch-threads.ts'
 import type { Partition } from '../partition/partition.ts'
 import { SourcePartition } from '../partition/source-partition.ts'
-import { listOf, whole } from '../peers/shapes.ts'
+import { either, listOf, objectOf, whole } from '../peers/shapes.ts'
 import { type SourceLeaders, SourceQuestion } from './source-question.ts'
 import type { SourceSurroundings } from './source-readers.ts'
 
@@ -30,13 +30,24 @@ const NEAR = 200
 /** The time for which a source is kept that was read: it may have unpacked a large batch. */
 const KEPT_MS = 500
 
+/** The offsets to look up, optionally with `SystemSources.recordBytesMax`. */
+type Lookup = readonly number[] | BoundedLookup
+
+interface BoundedLookup {
+  readonly offsets: readonly number[]
+  readonly recordBytesMax: number
+}
+
+const isOffsets = listOf(whole(0), OFFSETS_MAX)
+const isLookup = either(isOffsets, objectOf<BoundedLookup>({ offsets: isOffsets, recordBytesMax: whole(0) }))
+
 /** The records of sources for machines that have kept their places, and the topics that they miss. */
 export class RecordsAgain {
   readonly #metadata: MetadataNode
   readonly #batchThreads: BatchThreads
   readonly #environment: Environment
   readonly #logger: Logger
-  readonly #records: SourceQuestion<readonly number[], FoundRecords>
+  readonly #records: SourceQuestion<Lookup, FoundRecords>
   /** When topics may be made that are being made, or could not be; monotonic. */
   readonly #madeNextMs = new Map<string, number>()
   /** The source that was read last: what is looked for next is likely to be of the same batch. null: it is being read, or there is none. */
@@ -48,18 +59,19 @@ export class RecordsAgain {
     this.#batchThreads = options.batchThreads
     this.#environment = options.environment
     this.#logger = options.logger
-    this.#records = new SourceQuestion(
-      options,
-      RECORDS,
-      listOf(whole(0), OFFSETS_MAX),
-      (partition, offsets) => this.#findHere(partition, offsets),
+    this.#records = new SourceQuestion(options, RECORDS, isLookup, (partition, lookup: Lookup) =>
+      'offsets' in lookup
+        ? this.#findHere(partition, lookup.offsets, lookup.recordBytesMax)
+        : this.#findHere(partition, lookup, Number.POSITIVE_INFINITY),
     )
   }
 
   /** The lookups of one system. */
   of({ sources, partitionCount }: System): RecordLookups {
+    const recordBytesMax = sources?.recordBytesMax
     return {
-      find: (source, offsets) => this.#records.ask(source, offsets),
+      find: (source, offsets) =>
+        this.#records.ask(source, recordBytesMax === undefined ? offsets : { offsets, recordBytesMax }),
       configOf: (topicId) => {
         const topic = this.#metadata.image.topicsById.get(topicId)
         return topic === undefined ? null : sourceConfigOf(topic.configs)
@@ -101,11 +113,17 @@ export class RecordsAgain {
     return MAKE_AGAIN_MS
   }
 
-  async #findHere(partition: Partition, offsets: readonly number[]): Promise<FoundRecords | null> {
+  async #findHere(
+    partition: Partition,
+    offsets: readonly number[],
+    recordBytesMax: number,
+  ): Promise<FoundRecords | null> {
     // A leader that is new may not know yet how much is committed.
     if (offsets.at(-1)! >= partition.replica.lastStableOffset) return null
     const source = this.#sourceOf(partition)
-    const search = new Search(source, offsets)
+    // A service's own copy of a record is slightly larger than the original, which may be deleted by now.
+    const bytesMax = isInternalTopic(partition.topic) ? Number.POSITIVE_INFINITY : recordBytesMax
+    const search = new Search(source, offsets, bytesMax)
     try {
       await search.run(bytesPerRecord(partition))
     } catch {
@@ -146,10 +164,12 @@ class Search {
   isMissingSome = false
   readonly #source: SourcePartition
   readonly #offsets: readonly number[]
+  readonly #recordBytesMax: number
   #next = 0
   #byteLength = 0
 
-  constructor(source: SourcePartition, offsets: readonly number[]) {
+  constructor(source: SourcePartition, offsets: readonly number[], recordBytesMax: number) {
+    this.#recordBytesMax = recordBytesMax
     this.#source = source
     this.#offsets = offsets
   }
@@ -192,9 +212,24 @@ class Search {
     if (this.#offsets[this.#next] === cursor.offset) {
       if (this.#byteLength >= FOUND_BYTES_MAX) return false
       this.#next++
-      this.#byteLength += cursor.recordEnd - cursor.recordPosition
+      const byteLength = cursor.recordEnd - cursor.recordPosition
       const { id: source, topic } = this.#source
-      this.records.push({ source, topic, ...ownRecord(readRecord(cursor)) })
+      if (byteLength > this.#recordBytesMax) {
+        const { offset, timestamp } = cursor
+        this.records.push({
+          source,
+          topic,
+          offset,
+          timestamp,
+          key: null,
+          value: null,
+          headers: [],
+          isTooLarge: true,
+        })
+      } else {
+        this.#byteLength += byteLength
+        this.records.push({ source, topic, ...ownRecord(readRecord(cursor)) })
+      }
     }
     const next = this.#offsets[this.#next]
     return next !== undefined && next - cursor.offset <= NEAR

@@ -34,6 +34,8 @@ export class SourceLimits {
   readonly #storing = new Map<Partition, number>()
   /** The log end offset at which each unchecked leadership began. */
   #unchecked = new Map<Partition, number>()
+  /** The partitions that were taken from `#unchecked` for the running check. */
+  #checking = new Map<Partition, number>()
   #isChecking = false
   #isClosed = false
 
@@ -72,6 +74,11 @@ export class SourceLimits {
     if (!this.#isChecking) void this.#checkAll()
   }
 
+  /** Returns whether `check` has yet to find out if a partition has unread records. */
+  isUnchecked(partition: Partition): boolean {
+    return this.#unchecked.has(partition) || this.#checking.has(partition)
+  }
+
   async #checkAll(): Promise<void> {
     const { metadata, registry } = this.#around
     this.#isChecking = true
@@ -80,9 +87,11 @@ export class SourceLimits {
       await this.#pause(pauseMs)
       if (this.#isClosed) return
       const batch = this.#unchecked
+      this.#checking = batch
       this.#unchecked = new Map()
       // A stale image may lack the config, or the service's own topic.
       const limits = (await metadata.barrier.pass()) ? await this.#system.storedLimits() : null
+      this.#checking = new Map()
       pauseMs = limits === null ? RETRY_MS : BATCH_MS
       if (limits === null) this.#unchecked = new Map([...batch, ...this.#unchecked])
       for (const { source, untilOffset } of limits ?? []) {

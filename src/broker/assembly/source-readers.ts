@@ -70,6 +70,8 @@ export class SourceReaders {
       }),
       // Partitions have their new config by now.
       metadata.subscribe((change) => {
+        // A snapshot hides a config that was set and removed again.
+        if (change.kind === 'snapshot-loaded') this.#leadAll()
         if (change.kind !== 'topic-configs-changed') return
         for (const partition of registry.partitions())
           if (partition.topicId === change.topic.id && partition.replica.isLed) this.#look(partition)
@@ -78,7 +80,12 @@ export class SourceReaders {
     this.#unsubscribe = () => {
       for (const end of ends) end()
     }
-    for (const partition of registry.partitions()) if (partition.replica.isLed) this.#lead(partition)
+    this.#leadAll()
+  }
+
+  #leadAll(): void {
+    for (const partition of this.#around.registry.partitions())
+      if (partition.replica.isLed) this.#lead(partition)
   }
 
   close(): void {
@@ -91,6 +98,17 @@ export class SourceReaders {
   /** Whether there may be records that the system has not taken yet: also some that came before its config said otherwise. */
   isReading(partition: Partition): boolean {
     return this.#readings.has(partition)
+  }
+
+  /** Returns the first offset of a partition that the service may not have processed, or null if it is not being read. */
+  unreadFrom(partition: Partition): number | null {
+    const reading = this.#readings.get(partition)
+    return reading === undefined ? null : (reading.reader?.unreadFrom ?? 0)
+  }
+
+  /** See `SourceLimits.isUnchecked`. */
+  isUnchecked(partition: Partition): boolean {
+    return this.#limits.isUnchecked(partition)
   }
 
   #lead(partition: Partition): void {

@@ -44,7 +44,7 @@ export class Systems {
   readonly hosts = new Map<string, OpenSystem>()
   readonly removals: SourceRemovals
   readonly #readers: SourceReaders[] = []
-  /** The systems that ask for records of their sources again. */
+  /** One for each service that has sources. */
   readonly #needed: NeededRecords[] = []
   /** The systems whose workers read topics by themselves. */
   readonly #awaited: AwaitedRecords[] = []
@@ -68,6 +68,7 @@ export class Systems {
     const lookups = new RecordsAgain(hosting)
     const { metadata } = hosting
     metadata.subscribe((change) => {
+      if (change.kind === 'snapshot-loaded') for (const needed of opened.#needed) needed.reset()
       if (change.kind !== 'topic-deleted') return
       for (const host of opened.hosts.values()) host.topicDeleted(change.topic.id)
     })
@@ -113,8 +114,7 @@ export class Systems {
     const readers = new SourceReaders(open, topic, system.sources, hosting)
     this.#readers.push(readers)
     this.removals.add({ system: open, topic, sources: system.sources })
-    if (system.sources.ownerOf !== undefined)
-      this.#needed.push(new NeededRecords(open, system.sources, readers, environment))
+    this.#needed.push(new NeededRecords(open, system.sources, readers, environment))
     readers.start()
   }
 

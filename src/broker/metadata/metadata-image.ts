@@ -55,6 +55,8 @@ export type MetadataChange =
   | { readonly kind: 'broker-unregistered'; readonly broker: BrokerImage }
   | { readonly kind: 'features-finalised' }
   | { readonly kind: 'producer-ids-allocated' }
+  /** The image skipped part of the log. Changes that were undone within that part are not reported. */
+  | { readonly kind: 'snapshot-loaded' }
 
 /** The cluster's metadata for readers: what is committed, to be looked at synchronously. */
 export interface MetadataImage {

@@ -197,6 +197,7 @@ export class MetadataNode {
   /** The image begins with `image`, which is what the log has before `endOffset`; whoever knows of another one is told the difference. */
   show(image: MetadataState, deletions: TopicDeletions, endOffset: number): void {
     const changes = [...differencesOf(this.#image, image)]
+    if (Number.isFinite(this.#shownEnd)) changes.push({ kind: 'snapshot-loaded' })
     this.#image.copyFrom(image)
     if (this.#deletions !== null) this.#deletions = deletions
     this.#shownEnd = endOffset

@@ -118,14 +118,21 @@ it('a record of 3 MB is delivered, and one that has a byte more is refused', asy
   expect((await allValues()).map(({ length }) => length)).toEqual([largest])
 })
 
-it('a record that is too large to wait stays where it is, in a topic that has become a waiting room, and the others are delivered', async () => {
+it('an oversized record from before delayed.target was set gets a dead letter that refers to it, and the others are delivered', async () => {
   await rig.done(rig.broker.createTopic(rig.client, 'old', { 'max.message.bytes': '20000000' }))
   await rig.write('old', [{ value: Buffer.alloc(9_000_000) }])
   await rig.write('old', [value('small')])
   const changed = sayTo(rig.broker.port, 'config set topic old delayed.target=orders')
   expect(await rig.done(changed)).toMatchObject({ exitCode: 0 })
-  await rig.pass(100)
+  await rig.pass(2_000)
   expect(await allValues()).toEqual(['small'])
+  const letters = await rig.done(recordsOf(rig.client, 'old.dlq'))
+  expect(letters).toMatchObject([{ value: null }])
+  const headers = Object.fromEntries(letters[0]!.headers.map(({ key, value }) => [key, String(value)]))
+  expect(headers).toMatchObject({
+    '__connect.errors.offset': '0',
+    '__connect.errors.exception.message': expect.stringContaining('larger than 3 MB'),
+  })
   expect(await rig.asked('GET', 'old')).toMatchObject({ waiting: 0 })
 })
 

@@ -64,7 +64,7 @@ export class LongWaits {
   /** Copies a record. That it is copied the machine learns where it reads the copies: until then it has the record where it was. */
   copy(id: number, now: SystemNow, record: FoundRecord | null): Decision {
     const moment = this.#rooms.momentOf(id)
-    if (moment === null || record === null) return NOTHING
+    if (moment === null || record === null || record.isTooLarge === true) return NOTHING
     const { room, offset } = moment
     const copy = copiedRecord(record, room.id, offset)
     const route = now.routeOf(COPIES_TOPIC, copy)

@@ -160,7 +160,8 @@ export class DelayedMachine
     const place = { topic: room.topic, partition: room.id.partition, offset }
     const waited = { name: room.nameOf(offset), dueMs, firedAt: this.#firedAt(now.wallMs) }
     const delivered = deliveredRecord(record, place, waited)
-    const route = target === null ? 'no-target' : now.routeOf(target, delivered, room.id)
+    const routed = target === null ? 'no-target' : now.routeOf(target, delivered, room.id)
+    const route = record.isTooLarge === true ? 'too-large' : routed
     if (typeof route === 'object') {
       this.#tallies.late(room.topic, now.wallMs - dueMs)
       const effects = [{ target: route, records: [delivered] }]
@@ -230,8 +231,13 @@ export class DelayedMachine
   }
 }
 
-function reasonOf(route: 'no-target' | 'no-topic' | 'needs-key', target: string | null): string {
+function reasonOf(
+  route: 'too-large' | 'no-target' | 'no-topic' | 'needs-key',
+  target: string | null,
+): string {
   switch (route) {
+    case 'too-large':
+      return 'the delayed record is larger than 3 MB and was not copied: read it from the delay topic before retention deletes it'
     case 'no-target':
       return 'the delayed record has no destination: the config delayed.target was removed from the delay topic'
     case 'no-topic':

@@ -1,4 +1,5 @@
 import { defineSystem } from '../../machine/system/system.ts'
+import { WAITING_BYTES_MAX } from '../../protocol/delivery.ts'
 import { COPIES_TOPIC, CopiesDigest } from './copied-record.ts'
 import { type DelayedEvent, delayedCodec } from './delayed-event.ts'
 import { DELAYED_METRICS } from './delayed-metrics.ts'
@@ -6,6 +7,9 @@ import { MACHINE_COUNT } from './long-waits.ts'
 import { type CancelCommand, DelayedMachine, type DelayedReply, type WaitingQuery } from './machine.ts'
 import { delayedRoutes } from './routes.ts'
 import { roomKey, WaitingDigest } from './waiting-digest.ts'
+
+/** A record that one delay topic delivers to another has the headers of that delivery in addition. */
+const DELIVERY_HEADERS_BYTES_MAX = 4_096
 
 /** Delayed records: what is in a topic with `delayed.target` is delivered there in its time. See docs/guides/delayed-records.md. */
 export const delayed = defineSystem<CancelCommand, DelayedEvent, DelayedReply, WaitingQuery>({
@@ -23,5 +27,6 @@ export const delayed = defineSystem<CancelCommand, DelayedEvent, DelayedReply, W
     // A digit is the key of the machine of that number.
     ownerOf: (source, topic) => (topic === COPIES_TOPIC ? String(source.partition) : roomKey(source)),
     copiesTopic: COPIES_TOPIC,
+    recordBytesMax: WAITING_BYTES_MAX + DELIVERY_HEADERS_BYTES_MAX,
   },
 })

@@ -1,14 +1,12 @@
 import { uuidToString } from '../../base/uuid.ts'
 import type { SourceDigest } from '../../machine/system/source-digest.ts'
 import type { PartitionId } from '../../machine/system/system-machine.ts'
-import { DeliveryHeaders, WAITING_BYTES_MAX } from '../../protocol/delivery.ts'
+import { DeliveryHeaders } from '../../protocol/delivery.ts'
 import type { RecordCursor } from '../../protocol/records.ts'
 import type { WaitingEvent } from './delayed-event.ts'
 
 /** Some milliseconds of work for the machine. */
 const RECORDS_MAX = 4_000
-/** Before a record, for its length, which does not count. */
-const LENGTH_BYTES_MAX = 5
 
 /** The key of the machine that answers for a partition of a waiting room. */
 export function roomKey({ topicId, partition }: PartitionId): string {
@@ -34,8 +32,6 @@ export class WaitingDigest implements SourceDigest {
   add(record: RecordCursor): boolean {
     if (this.#count === RECORDS_MAX) return false
     this.#count++
-    // It was written before the topic became a waiting room.
-    if (record.recordEnd - record.recordPosition > WAITING_BYTES_MAX + LENGTH_BYTES_MAX) return true
     const headers = this.#headers
     headers.reset()
     if (record.headerCount > 0)

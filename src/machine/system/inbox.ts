@@ -44,6 +44,12 @@ export class Inbox {
     return Array.from(this.#limits.entries(), ([, limit]) => limit)
   }
 
+  /** Returns the limit of a source as a list, which is empty if the source is drained. */
+  limitsOf(source: PartitionId): readonly SourceLimit[] {
+    const limit = this.#limits.get(partitionKey(source))
+    return limit === undefined ? [] : [limit]
+  }
+
   /** Returns the event that stores a limit, or no event if the limit is unchanged. */
   limitEvents({ source, untilOffset }: SourceLimit): OwnEvent[] {
     const stored = this.#limits.get(partitionKey(source))?.untilOffset ?? null

@@ -68,6 +68,7 @@ export type ShellReply = PositionReply | LimitsReply | NeededReply | KeyRefusal 
 export type ShellQuery<Query> =
   | { readonly kind: 'query'; readonly query: Query }
   | { readonly kind: 'position'; readonly source: PartitionId }
-  | { readonly kind: 'limits' }
+  /** The limit of `source`, or all limits. */
+  | { readonly kind: 'limits'; readonly source?: PartitionId }
   /** Answered by whoever serves. */
   | { readonly kind: 'anybody' }

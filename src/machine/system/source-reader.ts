@@ -43,6 +43,8 @@ interface Taker {
   readonly partition: number
   /** null: it is to be asked. */
   offset: number | null
+  /** The last offset that it has reported. Kept while it is unavailable. */
+  takenOffset: number
   /** After a refusal it is left alone until then; monotonic, ms. */
   awayUntilMs: number
   /** The time for which it is left alone where it has no room. */
@@ -99,7 +101,7 @@ export class SourceReader {
     this.#environment = options.environment
     this.#logger = options.logger
     for (let partition = 0; partition < options.takers.partitionCount; partition++)
-      this.#all.push({ partition, offset: null, awayUntilMs: 0, fullMs: AWAY_MS })
+      this.#all.push({ partition, offset: null, takenOffset: 0, awayUntilMs: 0, fullMs: AWAY_MS })
   }
 
   start(): void {
@@ -119,6 +121,11 @@ export class SourceReader {
     this.#untilOffset = offset
     this.#isDone = isDone
     void this.#read()
+  }
+
+  /** The first offset that some machine may not have processed yet. */
+  get unreadFrom(): number {
+    return Math.min(...this.#all.map(({ takenOffset }) => takenOffset))
   }
 
   /** The offset from which on nothing is handed out. What was deleted is told all the same. */
@@ -245,7 +252,7 @@ export class SourceReader {
     // It goes no further, for a record that it can't take.
     else if (taken.offset === taker.offset) this.#leave(taker, STUCK_MS)
     else {
-      taker.offset = taken.offset
+      taker.offset = taker.takenOffset = taken.offset
       taker.fullMs = AWAY_MS
     }
   }
@@ -269,7 +276,7 @@ export class SourceReader {
       position = await this.#takers.take(taker.partition, slice)
     }
     if (position === null || position === 'too-coarse' || 'refused' in position) this.#leave(taker)
-    else taker.offset = position.offset
+    else taker.offset = taker.takenOffset = position.offset
   }
 
   #leave(taker: Taker, forMs = AWAY_MS): void {

@@ -373,6 +373,12 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
     return !isRefused(await this.#host.submitTo(machine, { kind: 'limit', ...limit }))
   }
 
+  /** Resolves to whether a partition has no stored limit, or to null if its machine is unavailable. */
+  async isDrained(source: PartitionId): Promise<boolean | null> {
+    const reply = await this.#host.queryTo(source.partition % this.partitionCount, { kind: 'limits', source })
+    return isRefused(reply) ? null : (reply as LimitsReply).limits.length === 0
+  }
+
   /** Resolves to the limits of all sources that are not drained, or to null if a machine is unavailable. */
   async storedLimits(): Promise<readonly SourceLimit[] | null> {
     const replies = await Promise.all(

@@ -80,6 +80,8 @@ export interface SourceRecord extends DecodedRecord {
   readonly source: PartitionId
   /** The name of its topic. */
   readonly topic: string
+  /** Set if a lookup omitted the key, value and headers because the record exceeds the service's `recordBytesMax`. */
+  readonly isTooLarge?: boolean
 }
 
 /** The place of a record in a source. */

@@ -43,6 +43,7 @@ interface RecordSources extends SourceChoice {
   readonly beginDigest?: never
   readonly ownerOf?: never
   readonly copiesTopic?: never
+  readonly recordBytesMax?: never
   /** The key whose machine takes the record, always the same for the same record; null: the record concerns nobody. */
   keyOf(record: SourceRecord): string | null
 }
@@ -52,6 +53,8 @@ interface DigestedSources extends SourceChoice {
   readonly beginDigest: BeginDigest
   /** Where machines ask for records again (`recordFor`): the key of the one that does so for a source. Retention leaves what it needs. */
   ownerOf?(source: PartitionId, topic: string): string
+  /** Records above this size are looked up without their key, value and headers. See `SourceRecord.isTooLarge`. */
+  readonly recordBytesMax?: number
   /** The internal topic, with as many partitions as the system's own, to which they may write records that they need for long. */
   readonly copiesTopic?: string
 }
@@ -291,6 +294,7 @@ export type OpenSystem = Pick<
   | 'take'
   | 'storeLimit'
   | 'storedLimits'
+  | 'isDrained'
   | 'topicDeleted'
   | 'neededFrom'
   | 'neededByAny'

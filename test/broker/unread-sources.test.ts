@@ -1,0 +1,71 @@
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { counters } from '../../src/extensions/counters/system.ts'
+import { delayed } from '../../src/extensions/delayed/system.ts'
+import { SystemHost } from '../../src/machine/system/system-host.ts'
+import { WaitingRoomRig } from '../support/waiting-rooms.ts'
+
+const SETTINGS = { 'log.retention.check.interval.ms': '200', 'log.cleaner.backoff.ms': '200' }
+const CLEANUPS = {
+  retention: { 'retention.ms': '500' },
+  compaction: { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01' },
+}
+const COUNT = 4
+
+let rig: WaitingRoomRig
+
+afterEach(() => {
+  vi.restoreAllMocks()
+  return rig.stop()
+})
+
+async function pass(ms: number): Promise<void> {
+  for (let passedMs = 0; passedMs < ms; passedMs += 200) await rig.pass(200)
+}
+
+async function alter(changes: Readonly<Record<string, string | null>>): Promise<void> {
+  const configs = Object.entries(changes).map(([name, value]) => ({
+    ...{ name, value },
+    configOperation: value === null ? 1 : 0,
+  }))
+  const request = { resources: [{ resourceType: 2, resourceName: 'source', configs }], validateOnly: false }
+  const { responses } = await rig.done(rig.client.call('IncrementalAlterConfigs', 1, request))
+  expect(responses[0]!.errorCode).toBe(0)
+}
+
+async function counted(): Promise<number> {
+  const response = fetch(`${rig.broker.httpUrl}/v1/counters/source/key`).then((one) => one.json())
+  return Number(((await rig.done(response)) as { value: string }).value)
+}
+
+const deadLettered = async () => (await rig.valuesOf('source.dlq')).length
+
+describe.each(['retention', 'compaction'] as const)('%s waits for a service to read', (cleanup) => {
+  it.each([
+    ['a counted topic', counters, 'counter.enable', false, counted],
+    ['a topic that is no longer counted', counters, 'counter.enable', true, counted],
+    ['a former delay topic', delayed, 'delayed.target', true, deadLettered],
+  ])('%s', async (_, system, config, isRemoved, processed) => {
+    rig = await WaitingRoomRig.start(SETTINGS, system.another())
+    await rig.done(rig.broker.createTopic(rig.client, 'source', { [config]: 'true', 'segment.ms': '100' }))
+    await pass(400)
+    vi.spyOn(SystemHost.prototype, 'take').mockResolvedValue({ refused: 'unavailable' })
+    for (let index = 0; index < COUNT; index++) {
+      await rig.write('source', [{ key: Buffer.from('key'), value: Buffer.from('1') }])
+      await pass(200)
+    }
+    if (isRemoved) {
+      await alter({ [config]: null })
+      // Like a follower, a new leader has no reader until it has found the partition's stored limit.
+      vi.spyOn(SystemHost.prototype, 'storedLimits').mockResolvedValue(null)
+      await rig.restart()
+    }
+    await alter(CLEANUPS[cleanup])
+    await pass(2_000)
+    expect(await rig.valuesOf('source')).toHaveLength(COUNT)
+
+    vi.restoreAllMocks()
+    await pass(4_000)
+    expect(await processed()).toBe(COUNT)
+    expect((await rig.valuesOf('source')).length).toBeLessThan(COUNT)
+  })
+})
