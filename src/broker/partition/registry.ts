@@ -12,6 +12,7 @@ import type { ProducerStates } from '../../storage/producers/producer-state.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import type { ReplicaNetwork } from './consensus.ts'
+import { DamageReports } from './damage-reports.ts'
 import { logConfigOf } from './log-config-of.ts'
 import { nameLoneVoter } from './lone-voter.ts'
 import { Partition } from './partition.ts'
@@ -85,8 +86,7 @@ export class PartitionRegistry {
   image: MetadataImage | null = null
   #draining = false
   #waitersTimer: Timer | null = null
-  /** Is told of a file of a log that does not give what it should. */
-  onDamage: ((partition: Partition, path: string) => void) | null = null
+  readonly damageReports = new DamageReports()
   /** Is asked about the locks that records name. Until somebody knows them nobody can say. */
   tokensOf: TokensOf = async () => null
   /** Is told of what a client wants deleted, before it is. Resolves to whether everybody has forgotten it who may have a copy. */
@@ -394,7 +394,7 @@ export class PartitionRegistry {
       environment: this.#environment,
       logger: this.#logger,
       awaited: this.#awaited,
-      damaged: (path) => this.onDamage?.(partition, path),
+      damaged: (path) => this.damageReports.report(partition, path),
       rebuild: () => this.renew(partition),
       tokensOf: (lock) => this.tokensOf(lock),
       leadershipChanged: (isLeading) => {

@@ -51,9 +51,6 @@ export class Scrubber {
     this.#logger = options.logger
     this.#intervalMs = options.intervalMs
     this.#healer = options.healer
-    options.registry.onDamage = (partition, path) => {
-      if (!this.#isClosed) this.#work(this.#look(partition, path))
-    }
   }
 
   /** Damaged segments that other brokers have made whole. */
@@ -62,6 +59,9 @@ export class Scrubber {
   }
 
   start(): void {
+    this.#registry.damageReports.listen((partition, path) => {
+      if (!this.#isClosed) this.#work(this.#look(partition, path))
+    })
     for (const partition of this.#registry.partitions()) this.#healer.addCorrupt(partition)
     if (this.#intervalMs > 0) this.#work(this.#run())
   }
