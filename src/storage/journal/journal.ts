@@ -19,6 +19,8 @@ const ROOM_BYTES_MIN = 131072
 const COMPACT_BYTES = 8388608
 const CLAIM_MS = 1000
 const CLAIM_BYTES = 67108864
+/** How long `raft.lsn` may lag behind the journal. Startup cannot detect the loss of newer records. */
+const CHECKPOINT_MS = 250
 
 interface JournalOptions {
   readonly fileSystem: FileSystem
@@ -61,6 +63,8 @@ export class Journal {
   /** The lack of disk space or file descriptors that blocks the current write, if any. */
   #lack: StorageError | null = null
   #checkpointLsn = -1
+  #checkpointTimer: Timer | null = null
+  #checkpointing: Promise<void> | null = null
   readonly #idle: (() => void)[] = []
   readonly #claims = new Map<number, () => LogPosition>()
   readonly #claimable = new Set<number>()
@@ -234,13 +238,30 @@ export class Journal {
     this.#checkpointLsn = lsn
   }
 
+  #checkpointLater(): void {
+    if (this.#isClosing || this.#checkpointTimer !== null) return
+    const { environment, health } = this.#options
+    this.#checkpointTimer = environment.setTimer(CHECKPOINT_MS, async () => {
+      if (health.failure !== null) return
+      const lsn = this.#durableLsn
+      this.#checkpointing = this.checkpoint().catch((error: unknown) => {
+        if (!isLack(error)) health.fail(asStorageError(error, this.path))
+      })
+      await this.#checkpointing
+      this.#checkpointTimer = null
+      if (this.#durableLsn > lsn) this.#checkpointLater()
+    })
+  }
+
   /** Closes the journal, so that the logs need no scan at the next start. Everything else has been closed before. */
   async close(): Promise<void> {
     this.#claimTimer?.cancel()
+    this.#checkpointTimer?.cancel()
     this.#isClosing = true
     if (this.#options.health.failure === null) {
       this.#queueClaims()
       await this.durable(this.append({ type: 'clean', ref: 0 })).catch(unlessLack)
+      await this.#checkpointing
       await this.checkpoint().catch(unlessLack)
     }
     await this.abandon()
@@ -251,6 +272,8 @@ export class Journal {
     this.#isClosed = true
     this.#isClosing = true
     this.#claimTimer?.cancel()
+    this.#checkpointTimer?.cancel()
+    await this.#checkpointing
     while (this.#isBusy) await new Promise<void>((resolve) => this.#idle.push(resolve))
     await this.#file.close()
   }
@@ -304,6 +327,7 @@ export class Journal {
     await this.#sync()
     this.#end += bytes
     this.#durableLsn = lastLsn
+    this.#checkpointLater()
     this.#settle()
   }
 
