@@ -2,6 +2,9 @@ import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { type SegmentSummary, summaryFields } from '../journal/segment-summary.ts'
 
+/** Stands in for the checksum of a `.txnindex` file whose correct content is unknown, so that the file is rebuilt. */
+const UNKNOWN_CRC = 1
+
 /**
  * The sizes and checksums of one log's files, stored in the journal (ADR 39). A file is used only if it matches; otherwise
  * it is rebuilt from the batches. A record that a crash loses therefore costs time, but never correctness.
@@ -11,6 +14,8 @@ export class SegmentSummaries {
   #group: JournalGroup | null
   /** The summaries of an imported log, until the journal has a group for it. */
   #pending: [baseOffset: number, summary: SegmentSummary][] = []
+  /** The base offsets of an imported log's segments that contain transaction markers. */
+  readonly #withMarkers = new Set<number>()
   #txnIndexLsn = 0
 
   constructor(journal: Journal, group: JournalGroup | null) {
@@ -22,6 +27,13 @@ export class SegmentSummaries {
   attach(group: JournalGroup): void {
     this.#group = group
     for (const [baseOffset, summary] of this.#pending.splice(0)) this.set(baseOffset, summary)
+    for (const baseOffset of this.#withMarkers) this.setTxnIndexCrc(baseOffset, UNKNOWN_CRC)
+    this.#withMarkers.clear()
+  }
+
+  /** Records that a segment of an imported log has a transaction marker. Its `.txnindex` file may have been lost. */
+  foundMarker(baseOffset: number): void {
+    this.#withMarkers.add(baseOffset)
   }
 
   get(baseOffset: number): SegmentSummary | undefined {

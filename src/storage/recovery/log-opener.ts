@@ -1,5 +1,10 @@
 import { comparePositions, type LogPosition } from '../../base/log-position.ts'
-import { batchBaseOffset, batchLeaderEpoch, batchNextOffset } from '../../protocol/record-batch.ts'
+import {
+  batchBaseOffset,
+  batchIsControl,
+  batchLeaderEpoch,
+  batchNextOffset,
+} from '../../protocol/record-batch.ts'
 import { isUnreadable, StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { walkOutlines } from '../log/batch-walk.ts'
@@ -344,9 +349,10 @@ class LogOpening {
       allowsGaps: group === null || !isLast,
       epochFits: (baseOffset, epoch) => this.#epochFits(group, baseOffset, epoch),
       accept: (buffer, position) => {
-        if (group === null)
-          this.#noteEpoch(batchLeaderEpoch(buffer, position), batchBaseOffset(buffer, position))
         segment.add(buffer, position, config.indexIntervalBytes)
+        if (group !== null) return
+        this.#noteEpoch(batchLeaderEpoch(buffer, position), batchBaseOffset(buffer, position))
+        if (batchIsControl(buffer, position)) this.#summaries.foundMarker(segment.baseOffset)
       },
       rewrites: true,
       cutOffset: group?.cutOffset ?? null,

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { fill, flush, kept, NOW_MS, openCompacted } from '../../../test/support/compacted-log.ts'
 import { appendKeyed, appendMarker, compact, readCommitted } from '../../../test/support/compaction.ts'
 import { baseOffsets, openDirectory, readBytes } from '../../../test/support/storage.ts'
+import { until } from '../../../test/support/turns.ts'
 import { Turn } from '../../base/turn.ts'
 import { producerHooks } from '../../broker/partition/producer-hooks.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
@@ -244,6 +245,28 @@ it('a journal that was truncated after a clean shutdown is rejected', async () =
   const disk = await written('close')
   await overwrite(disk, '/data/raft.journal', Buffer.alloc(0))
   await expect(reopened(disk)).rejects.toThrow('the journal is truncated or outdated')
+})
+
+it('a journal that was truncated after a crash is rejected', async () => {
+  const opened = await openCompacted()
+  const { fileSystem, environment, directory } = opened
+  const { byteLength } = directory.journal
+  fill(opened, 3)
+  await flush(opened)
+  directory.journal.writeClaims()
+  await directory.journal.durable(directory.journal.lastLsn)
+  const endMs = environment.monotonicMs() + 1000
+  await until(() => environment.monotonicMs() >= endMs, { environment })
+  const disk = fileSystem.kill()
+  await overwrite(disk, '/data/raft.journal', disk.peek('/data/raft.journal').subarray(0, byteLength))
+  await expect(reopened(disk)).rejects.toThrow('the journal is truncated or outdated')
+})
+
+it('an import rebuilds a lost .txnindex, so that aborted records stay hidden', async () => {
+  const expected = await readCommitted(await reopened(await written('close')))
+  const disk = await written('close')
+  for (const path of await pathsOf(disk, '')) if (/raft\.|\.txnindex/.test(path)) await disk.unlink(path)
+  expect(await readCommitted(await reopened(disk))).toEqual(expected)
 })
 
 async function copyOf(disk: MemoryFileSystem): Promise<MemoryFileSystem> {
