@@ -67,3 +67,14 @@ test('a cluster member does not start with an empty journal file', async () => {
     'the journal file is missing',
   )
 })
+
+test('a cluster member does not start without its journal if its address book is lost too', async () => {
+  cluster = await MemoryCluster.start({}, 2)
+  const { broker } = cluster.members[1]!
+  const disk = broker.fileSystem
+  const loseFiles = async (): Promise<void> => {
+    for (const name of await disk.list('/data'))
+      if (name.startsWith('raft.') || name === 'peer-addresses.json') await disk.unlink(`/data/${name}`)
+  }
+  await expect(cluster.done(broker.restartInPlace(loseFiles))).rejects.toThrow('the journal file is missing')
+})

@@ -20,6 +20,7 @@ import type { BrokerOptions } from '../options/broker-options.ts'
 import { formatHostAndPort, hostAndPortOf } from '../options/host-and-port.ts'
 import { isLoopback, isWildcard } from '../options/listeners.ts'
 import type { BrokerSettings, ClientPort, ClockedSettings } from './broker-settings.ts'
+import { countStoredBrokers } from './stored-brokers.ts'
 
 /** Finds out which broker of which cluster this is, by what its directory says or the cluster that it joins. */
 export async function identityOf(settings: BrokerSettings): Promise<BrokerIdentity> {
@@ -96,13 +97,15 @@ async function refuseWithoutJournal(
 ): Promise<void> {
   const { dataDirectory } = options
   const { members } = await AddressBook.open(fileSystem, dataDirectory, logger)
-  if (members.length === 0) return
+  if (members.length === 0 && !isMember) return
   const names = await fileSystem.list(dataDirectory)
   // An empty file counts as missing, except on a broker that stopped while it was joining.
   for (const name of names.filter(
     (one) => one.startsWith(JOURNAL_NAME) || one.startsWith(JOURNAL_SNAPSHOT_NAME),
   ))
     if (!isMember || (await fileSystem.stat(`${dataDirectory}/${name}`))?.byteLength) return
+  // The address book may have been lost together with the journal.
+  if (members.length === 0 && (await countStoredBrokers(fileSystem, dataDirectory)) <= 1) return
   throw new StorageError(
     'corrupt',
     `${dataDirectory}/${JOURNAL_NAME}`,
