@@ -176,3 +176,13 @@ it('never trusts one of two running brokers whose clocks disagree', async () => 
   await poll()
   expect(expiries()).toEqual([PAUSED, PAUSED])
 })
+
+it('delays all expiry for an hour after the clock of a single broker steps forward', async () => {
+  const { brokers, poll } = await cluster(0)
+  const { clock, system } = brokers[0]!
+  const beforeMs = system.wallMs()
+  system.skewMs = 30 * DAY_MS
+  expect(expiryMs(clock.environment)).toBe(beforeMs)
+  await poll(3_600_000)
+  expect(expiryMs(clock.environment)).toBe(system.wallMs())
+})

@@ -1,3 +1,4 @@
+import { DoubtedClock } from '../../base/doubted-clock.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
@@ -74,6 +75,8 @@ export class ClusterClock {
   #followedMs = 0
   #reportedMs: number | null = null
   #timer: Timer | null = null
+  /** Delays a forward step of the cluster time. Null until `follow` has determined that time. */
+  #doubted: DoubtedClock | null = null
 
   constructor(system: Environment, logger: Logger) {
     this.#system = system
@@ -115,6 +118,12 @@ export class ClusterClock {
       while (this.#clusterOriginMs === null && this.#requests.size > 0)
         await Promise.race(this.#requests.values())
     }
+    this.#doubted = new DoubtedClock(this.environment, (aheadMs) =>
+      this.#logger.warn(
+        'the system clock jumped forward; retention and expiry will wait one hour before using the new time',
+        { aheadMs },
+      ),
+    )
   }
 
   /** Reads the clock of another broker. Resolves when that has succeeded or failed. */
@@ -165,7 +174,8 @@ export class ClusterClock {
   /** The earliest of all clocks, so that one correct clock protects the data even from a wrong majority. */
   #expiryMs(): number {
     const systemMs = this.#readSystem()
-    return this.#isSystemRight ? systemMs + this.#earliestSkewMs : 0
+    const doubtedMs = this.#doubted?.read() ?? systemMs
+    return this.#isSystemRight ? Math.min(doubtedMs, systemMs + this.#earliestSkewMs) : 0
   }
 
   /** Reads the system clock. A step takes effect here, before any caller sees the new time. */

@@ -1,4 +1,3 @@
-import { DoubtedClock } from '../../base/doubted-clock.ts'
 import { type Environment, expiryMs, type Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { Turn } from '../../base/turn.ts'
@@ -21,7 +20,6 @@ export class Housekeeping {
   readonly #neededFrom: (partition: Partition) => Promise<number> | null
   readonly #passBarrier: () => Promise<boolean>
   readonly #isRoomLow: () => boolean
-  readonly #clock: DoubtedClock
   #timer: Timer | null = null
   #closed = false
 
@@ -46,12 +44,6 @@ export class Housekeeping {
     this.#neededFrom = options.neededFrom
     this.#passBarrier = options.passBarrier
     this.#isRoomLow = options.isRoomLow ?? (() => false)
-    this.#clock = new DoubtedClock(options.environment, (aheadMs) =>
-      options.logger.warn(
-        'the system clock jumped forward; retention will wait one hour before using the new time',
-        { aheadMs },
-      ),
-    )
   }
 
   start(): void {
@@ -62,7 +54,8 @@ export class Housekeeping {
     if (this.#closed) return
     const waitMs = Math.min(leftMs, HURRIED_MS)
     this.#timer = this.#environment.setTimer(waitMs, () => {
-      this.#clock.read()
+      // Reading the clock detects a forward step, and starts the hour for which expiry ignores it.
+      expiryMs(this.#environment)
       if (leftMs > waitMs && !this.#isRoomLow()) this.#wait(leftMs - waitMs)
       else void this.#passIfCurrent()
     })
@@ -90,7 +83,7 @@ export class Housekeeping {
   }
 
   async #tend(partition: Partition, turn: Turn): Promise<void> {
-    const nowMs = Math.min(this.#clock.read(), expiryMs(this.#environment))
+    const nowMs = expiryMs(this.#environment)
     await partition.producers.expire(nowMs, this.#producerExpirationMs(), turn)
     try {
       // Only a leader moves the log start offset. A follower deletes the segments below the start that it has adopted.
