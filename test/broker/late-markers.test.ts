@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { ZERO_UUID } from '../../src/base/uuid.ts'
 import { txnOffsetCommitHandler } from '../../src/broker/api/transactions/transactional-offset-commit.ts'
 import { TransactionPartitions } from '../../src/broker/assembly/transaction-partitions.ts'
+import type { Partition } from '../../src/broker/partition/partition.ts'
 import { ERROR_CODES } from '../../src/protocol/error-codes.ts'
 import {
   defaultTxnOffsetCommitRequest,
@@ -60,8 +61,23 @@ it.each([
   ['without KIP-890 is rejected after any marker', 4, 1, ERROR_CODES.INVALID_TXN_STATE],
 ])('a transactional offset commit %s', async (_, apiVersion, producerEpoch, errorCode) => {
   const { partition } = await start()
+  const response = commitOffset(partition, apiVersion, () =>
+    partition.appendMarker({ ...MARKER, producerEpoch }),
+  )
+  expect(await response).toMatchObject({ topics: [{ partitions: [{ errorCode }] }] })
+})
+
+it('a transactional offset commit of a fenced producer is rejected also without verification', async () => {
+  const { partition } = await start()
+  partition.appendMarker({ ...MARKER, producerEpoch: 2 })
+  const errorCode = ERROR_CODES.INVALID_PRODUCER_EPOCH
+  expect(await commitOffset(partition, 3)).toMatchObject({ topics: [{ partitions: [{ errorCode }] }] })
+})
+
+/** Commits an offset through a coordinator that admits every write. */
+function commitOffset(partition: Partition, apiVersion: number, whileVerifying: () => unknown = () => {}) {
   const admit = async () => {
-    partition.appendMarker({ ...MARKER, producerEpoch })
+    whileVerifying()
     return { error: 'NONE', missing: [] }
   }
   const handler = txnOffsetCommitHandler({
@@ -72,6 +88,5 @@ it.each([
   } as never)
   const topics = [{ name: 't', partitions: [defaultTxnOffsetCommitRequestTopicPartition()] }]
   const request = { ...defaultTxnOffsetCommitRequest(), groupId: 'g', ...PRODUCER, topics }
-  const response = await handler(request, { apiVersion } as never)
-  expect(response).toMatchObject({ topics: [{ partitions: [{ errorCode }] }] })
-})
+  return handler(request, { apiVersion } as never)
+}

@@ -128,6 +128,12 @@ export class ProducerStates {
     return slab.epoch(rowOf(slot)) === epoch && slab.transactionFirstOffset(rowOf(slot)) !== NONE
   }
 
+  /** Returns whether a newer epoch of the producer has written a batch or marker here. */
+  isFenced(producerId: number, epoch: number): boolean {
+    const slot = this.#table.find(producerId)
+    return slot !== NONE && epoch < this.#table.slab(slot).epoch(rowOf(slot))
+  }
+
   /** Returns whether the producer has an open transaction here, in any epoch. */
   hasOpenTransaction(producerId: number): boolean {
     const slot = this.#table.find(producerId)

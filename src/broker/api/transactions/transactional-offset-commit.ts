@@ -78,6 +78,8 @@ async function commit(
     // What ended the transaction while the coordinator was asked must not be followed by its offsets.
     const isOpen = partition.producers.isInTransaction(producerId, producerEpoch)
     if (!isOpen && !partition.admissions.isValid(admission)) return ERROR_CODES.INVALID_TXN_STATE
+    // With verification disabled, only this check keeps a fenced producer's offsets out of its successor's transaction.
+    if (partition.producers.isFenced(producerId, producerEpoch)) return ERROR_CODES.INVALID_PRODUCER_EPOCH
     const reply = await ports.groups.commitByName({
       kind: 'transactional-commit',
       groupId: request.groupId,
