@@ -96,6 +96,23 @@ describe('a disk with little room', () => {
     }
   })
 
+  it('on two brokers of three leaves a partition a leader until the third has caught up', async () => {
+    await started(3, { 'replica.copy.bytes.per.second': '500000', 'replica.lag.time.max.ms': '1000' })
+    const leader = await cluster.leaderOf('t')
+    const [scarce, lagging] = cluster.members.filter((member) => member !== leader) as [Member, Member]
+    const fallBehind = async (): Promise<void> => {
+      for (let count = 0; count < 4; count++) await cluster.produce('t', 'x'.repeat(900_000), [leader])
+      for (const member of [leader, scarce]) leave(member, SCARCE)
+      await cluster.pass(2000)
+    }
+    await cluster.done(lagging.broker.restartInPlace(fallBehind))
+    await cluster.until(() => says(scarce, 'handing partition leadership'))
+    // The new election needs one of the brokers without disk space.
+    await cluster.done(leader.broker.stop())
+    const restarted = { ...lagging, client: await lagging.broker.connect() }
+    expect((await cluster.produce('t', 'after', [restarted])).ms).toBeLessThan(10_000)
+  })
+
   it('gets no new replicas while others have room', async () => {
     cluster = await MemoryCluster.start({ 'connections.first.byte.timeout.ms': '0' }, 4)
     const [low, asked] = cluster.members

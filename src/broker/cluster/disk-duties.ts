@@ -18,6 +18,8 @@ const FULL_LOOKS = 3
 const SLOW_AGAIN_MS = 30_000
 /** The time for a successor to get the rest of the log: it comes at once, or never. */
 const HAND_OVER_MS = 1000
+/** After this long without a leader, a replica stands despite its lack of disk space. It may have the only complete log. */
+const LEADERLESS_MS = 3000
 
 /**
  * Has others lead while the disk of this broker is slow, or has hardly any room, and theirs is not: a disk that hangs keeps nobody waiting for longer
@@ -33,8 +35,8 @@ export class DiskDuties {
   #timer: Timer | null = null
   #fullLooks = 0
   #slowUntilMs = Number.NEGATIVE_INFINITY
-  /** The replicas here that stand for no election. */
-  #yielding = new Set<Partition>()
+  /** The replicas that leave the leadership to others, and when each last knew a leader. */
+  #yielding = new Map<Partition, number>()
   #wasSick = false
   #isClosed = false
 
@@ -127,13 +129,30 @@ export class DiskDuties {
       })
     if (yielding.size === 0 && this.#yielding.size > 0)
       this.#logger.info('disk recovered; this broker can lead partitions again', {})
-    for (const { log } of this.#yielding) log.replica.isYielding = false
-    for (const { log } of yielding) log.replica.isYielding = true
-    this.#yielding = yielding
+    for (const { log } of this.#yielding.keys()) log.replica.isYielding = false
+    const nowMs = this.#environment.monotonicMs()
+    const ledMs = new Map<Partition, number>()
+    for (const partition of yielding) {
+      const hasLeader = partition.replica.consensus.leader !== null
+      // A slow disk would only disturb an election. It stops being slow when it has nothing to write.
+      const sinceMs = hasLeader || this.#health.isSlow ? nowMs : (this.#yielding.get(partition) ?? nowMs)
+      ledMs.set(partition, sinceMs)
+      partition.log.replica.isYielding = nowMs - sinceMs < LEADERLESS_MS
+    }
+    this.#yielding = ledMs
   }
 
-  /** Hands them over, or else lets others decide who leads: what is not written here can't be given to anybody. */
-  async #giveUp(partitions: ReadonlySet<Partition>, well: ReadonlySet<number>): Promise<void> {
+  /**
+   * Transfers leaderships, and steps down if a transfer fails. A leader stays while every healthy replica lacks
+   * committed records, because none of them could be elected. A leader whose disk has stalled always steps down.
+   */
+  async #giveUp(yielding: ReadonlySet<Partition>, well: ReadonlySet<number>): Promise<void> {
+    const partitions = [...yielding].filter(({ replica: { consensus } }) => {
+      const successor = consensus.successorAmong((voter) => well.has(nodeOfReplica(voter)))
+      const isElectable =
+        successor !== null && consensus.matchOf(successor)!.offset >= consensus.commit.offset
+      return isElectable || this.#health.isStalled
+    })
     await handOver(partitions, this.#environment, HAND_OVER_MS, (node) => well.has(node))
     for (const { replica } of partitions) if (replica.consensus.isLeading) replica.abdicate()
   }
