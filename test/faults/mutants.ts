@@ -27,6 +27,7 @@ export const MUTANTS: readonly Mutant[] = [
         "assert(this.#damage === null, 'cannot add a Raft term marker to a corrupt log');",
         '',
       ),
+      edit('src/storage/log/log-replica.js', 'if (this.#damage !== null)\n            return true;', ''),
       edit(
         'src/storage/log/log-marks.js',
         "this.#journal.append({ type: 'mark', ref: this.#group.ref, mark, dropsEmpty })",

@@ -6,7 +6,6 @@ import { ALONE, type ReplicaNetwork } from '../../src/broker/partition/consensus
 import type { CopyPace } from '../../src/broker/partition/copy-pace.ts'
 import { Partition } from '../../src/broker/partition/partition.ts'
 import { producerHooks } from '../../src/broker/partition/producer-hooks.ts'
-import { isRemnant } from '../../src/broker/partition/replica.ts'
 import { errorName } from '../../src/protocol/error-codes.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import type { Message } from '../../src/raft/messages.ts'
@@ -108,7 +107,6 @@ export class ReplicaGroup {
         replicaId: id,
         voters: this.#voters.includes(id) ? this.#voters : null,
       }))
-    if (log.damage !== null && !isRemnant(log, id)) await log.replica.cutDamage()
     replica.partition = new Partition({
       topic: 't',
       topicId: TOPIC_ID,

@@ -84,7 +84,7 @@ function startScrubber(
   { registry, member }: KeptParts,
 ): Scrubber {
   const copies: OtherCopies = {
-    of: (partition) => member?.copiesOf(partition) ?? [],
+    of: (partition, isCommitted) => member?.copiesOf(partition, isCommitted) ?? [],
     leadElsewhere: async (partition, node) => member?.leadElsewhere(partition, node),
   }
   const scrubber = new Scrubber({

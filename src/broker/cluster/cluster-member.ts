@@ -297,8 +297,8 @@ export class ClusterMember {
   }
 
   /** The copies of a partition that other brokers have, to be read from where the one here is damaged. */
-  copiesOf(partition: Partition): readonly ReplicaSource[] {
-    return this.#ranges?.sourcesOf(partition) ?? []
+  copiesOf(partition: Partition, isCommitted = true): readonly ReplicaSource[] {
+    return this.#ranges?.sourcesOf(partition, isCommitted) ?? []
   }
 
   readonly #mayLead = (node: number): boolean => this.peers.isConnected(node) && !this.#leaving.has(node)

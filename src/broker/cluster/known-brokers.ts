@@ -1,5 +1,6 @@
 import { visitBatch } from '../../machine/event-batches.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
+import { isUnreadable } from '../../storage/files/storage-error.ts'
 import { metadataEventCodec } from '../metadata/metadata-event.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { Member } from './joining.ts'
@@ -20,9 +21,14 @@ export async function knownBrokers({ log }: Partition): Promise<Member[]> {
     eventInTransaction: () => {},
     marker: () => {},
   }
-  await log.forEachBatchFrom(log.startOffset, (buffer, position) => {
-    const batch = buffer.subarray(position, position + batchBytes(buffer, position))
-    visitBatch(batch, metadataEventCodec, visitor)
-  })
+  try {
+    await log.forEachBatchFrom(log.startOffset, (buffer, position) => {
+      const batch = buffer.subarray(position, position + batchBytes(buffer, position))
+      visitBatch(batch, metadataEventCodec, visitor)
+    })
+  } catch (error) {
+    // A damaged log is repaired only after the leader has been found.
+    if (log.damage === null || !isUnreadable(error)) throw error
+  }
   return [...members.values()]
 }

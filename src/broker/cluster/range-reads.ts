@@ -10,6 +10,8 @@ import { PeerRequestError } from '../peers/peer-requests.ts'
 import { objectOf, whole } from '../peers/shapes.ts'
 
 const REQUEST = 'read-range'
+/** The same request for batches that may be uncommitted. The requester checks their leader epochs. */
+const WRITTEN_REQUEST = 'read-written-range'
 const REQUEST_MS_MAX = 10_000
 /** The most bytes of an answer, but for one batch that is larger. */
 const ANSWER_BYTES_MAX = 1024 * 1024
@@ -34,23 +36,25 @@ export class RangeReads {
   constructor(peers: PeerNetwork, registry: PartitionRegistry) {
     this.#peers = peers
     this.#registry = registry
-    peers.serve(REQUEST, isRequest, (request) => this.#answer(request))
+    peers.serve(REQUEST, isRequest, (request) => this.#answer(request, true))
+    peers.serve(WRITTEN_REQUEST, isRequest, (request) => this.#answer(request, false))
   }
 
   /** The other replicas of a partition that are there, each as a source of what is missing here; the leader's is the first. */
-  sourcesOf({ topicId, index, replica }: Partition): ReplicaSource[] {
+  sourcesOf({ topicId, index, replica }: Partition, isCommitted = true): ReplicaSource[] {
     const { voters, self, leader } = replica.consensus
     const others = voters.current.filter((voter) => voter !== self && voter !== leader)
     const nodes = (leader === null || leader === self ? others : [leader, ...others]).map(nodeOfReplica)
     return nodes.map((node) => ({
       node,
-      read: (from, to) => this.#ask(node, { topicId, partition: index, from, to }),
+      read: (from, to) =>
+        this.#ask(node, isCommitted ? REQUEST : WRITTEN_REQUEST, { topicId, partition: index, from, to }),
     }))
   }
 
-  async #ask(node: number, request: Request): Promise<Buffer | null> {
+  async #ask(node: number, name: string, request: Request): Promise<Buffer | null> {
     try {
-      const answer = await this.#peers.request(node, REQUEST, request, REQUEST_MS_MAX)
+      const answer = await this.#peers.request(node, name, request, REQUEST_MS_MAX)
       return Buffer.isBuffer(answer) ? answer : null
     } catch (error) {
       if (error instanceof PeerRequestError) return null
@@ -58,14 +62,18 @@ export class RangeReads {
     }
   }
 
-  async #answer({ topicId, partition: index, from, to }: Request): Promise<Buffer | null> {
+  async #answer(
+    { topicId, partition: index, from, to }: Request,
+    isCommitted: boolean,
+  ): Promise<Buffer | null> {
     const partition = this.#registry.replicaOf(topicId, index)
     if (partition === undefined || partition.log.replica.isCutting) return null
     const { log, replica } = partition
+    if (log.refusal() === 'closed') return null
     // What is not committed here may be something else there.
-    const committed = Math.min(to, replica.highWatermark)
+    const end = Math.min(to, isCommitted ? replica.highWatermark : log.writtenEndOffset)
     const start = Math.max(from, log.startOffset)
-    const limit = Math.min(committed, log.corruptions.readEnd(start))
+    const limit = Math.min(end, log.corruptions.readEnd(start))
     if (start >= limit) return null
     try {
       const read = await log.read(start, ANSWER_BYTES_MAX, limit, true)

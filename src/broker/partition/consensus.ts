@@ -13,6 +13,7 @@ import type { Voters } from '../../raft/quorum.ts'
 import type { LogChange } from '../../raft/replicated-log.ts'
 import type { RoleName } from '../../raft/role.ts'
 import type { CopyPace } from './copy-pace.ts'
+import { DamageGuard, type DamageGuardOptions } from './damage-guard.ts'
 import { FollowerFeed } from './follower-feed.ts'
 import { LogStartAgreement } from './log-start-agreement.ts'
 import { PurgeGuard, type PurgeGuardOptions, withPurgeState } from './purge-guard.ts'
@@ -58,7 +59,7 @@ export const ALONE: ReplicaNetwork = {
   pace: null,
 }
 
-interface ConsensusOptions extends PurgeGuardOptions {
+interface ConsensusOptions extends PurgeGuardOptions, DamageGuardOptions {
   readonly self: ReplicaId
   readonly network: ReplicaNetwork
   /** Appends a batch of the leader's, which has its offsets and its term. */
@@ -95,6 +96,7 @@ export class Consensus implements LocalReplica {
   readonly logStart: LogStartAgreement
   readonly #feed: FollowerFeed
   readonly #purgeGuard: PurgeGuard
+  readonly #damageGuard: DamageGuard
   #isCalling = false
   #borrowed: Borrowed[] = []
 
@@ -112,6 +114,7 @@ export class Consensus implements LocalReplica {
     })
     this.logStart = new LogStartAgreement(log, this.group, () => options.startMoved())
     this.#purgeGuard = new PurgeGuard(options, (mismatch) => options.network.send(this, mismatch))
+    this.#damageGuard = new DamageGuard(options, (mismatch) => options.network.send(this, mismatch))
   }
 
   get topicId(): Uuid {
@@ -209,10 +212,10 @@ export class Consensus implements LocalReplica {
   }
 
   /** See RaftGroup.receive. `release` is called once nobody needs the memory of its entries any more, or not at all. */
-  receive(message: Message, isLeaderAlive: boolean, release: (() => void) | null = null): void {
+  receive(received: Message, isLeaderAlive: boolean, release: (() => void) | null = null): void {
+    const message = this.#damageGuard.filter(received, this.group)
     const refusal = this.#options.log.refusal()
     if (refusal === 'failed' || refusal === 'closed' || !areOfTheirTerms(message)) return
-    if (refusal === 'damaged' && message.type === 'append' && message.entries.length > 0) return
     if (message.type === 'held' && this.#isContradicted(message)) {
       this.#options.contradicted(message.from, message.position.offset)
       return
@@ -325,6 +328,7 @@ export class Consensus implements LocalReplica {
     this.logStart.adopt()
     this.#options.changed()
     this.#options.network.changed(this)
+    this.#damageGuard.check(group)
   }
 
   /** Adds the fields that describe what this replica has deleted from its log. */

@@ -7,6 +7,7 @@ import type { Log } from '../../storage/log/log.ts'
 import type { Segment } from '../../storage/log/segment.ts'
 import { rebuildAbortedTransactions } from '../../storage/log/state-restore.ts'
 import { type BatchSource, SegmentMend } from '../../storage/recovery/segment-mend.ts'
+import { LeaderlessRepair } from './leaderless-repair.ts'
 import type { Partition } from './partition.ts'
 import { producerHooks } from './producer-hooks.ts'
 import type { PartitionRegistry } from './registry.ts'
@@ -36,8 +37,8 @@ export interface ReplicaSource {
 
 /** The copies of partitions that other brokers have. */
 export interface OtherCopies {
-  /** Each as a source; the leader's is the first. */
-  of(partition: Partition): readonly ReplicaSource[]
+  /** Each as a source; the leader's is the first. If `isCommitted` is false, they also return uncommitted batches. */
+  of(partition: Partition, isCommitted?: boolean): readonly ReplicaSource[]
   /** Transfers the leadership to the broker `node`, if that broker can take it. */
   leadElsewhere(partition: Partition, node: number): Promise<void>
 }
@@ -54,6 +55,7 @@ export class Healer {
   readonly #logger: Logger
   readonly #registry: PartitionRegistry
   readonly #copies: OtherCopies
+  readonly #leaderless: LeaderlessRepair
   #damaged: Damaged[] = []
   #retryMs = RETRY_MS_MIN
   /** The earliest time of each partition's next handover. It limits the rate if several replicas are corrupt. */
@@ -72,6 +74,11 @@ export class Healer {
     this.#logger = options.logger
     this.#registry = options.registry
     this.#copies = options.copies
+    this.#leaderless = new LeaderlessRepair({
+      ...options,
+      sourcesOf: (partition) => options.copies.of(partition, false).map(({ read }) => read),
+      reopened: (partition) => this.addCorrupt(partition),
+    })
     options.registry.onLeadership((partition, isLeading) => {
       // Deferred, because the listener runs inside the Raft group's callback.
       if (isLeading && partition.log.corruptions.count > 0) queueMicrotask(() => this.addCorrupt(partition))
@@ -100,7 +107,7 @@ export class Healer {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.cancel()
-    await this.#working
+    await Promise.all([this.#working, this.#leaderless.close()])
   }
 
   #work(): void {

@@ -113,11 +113,20 @@ export class Partition {
       ...options,
       rebuild: () => {
         options.logger.warn(
-          'the leader has purged tombstones or transaction markers that this replica lacks; replicating the log again',
+          this.log.damage === null
+            ? 'the leader has purged tombstones or transaction markers that this replica lacks; replicating the log again'
+            : 'found corrupt or missing records during a log truncation; replicating them again from the leader',
           { topic: this.topic, partition: this.index, endOffset: this.log.endOffset },
         )
         return options.rebuild()
       },
+      damageCut: () =>
+        options.logger.warn('truncated a corrupt log; this replica cannot lead until it has caught up', {
+          topic: this.topic,
+          partition: this.index,
+          intactToOffset: this.log.endOffset,
+          missingToOffset: this.log.replica.claim?.offset,
+        }),
       readFailed: (error) => this.#readFaults.tell(error),
       contradicted: (replica, endOffset) =>
         options.logger.error(

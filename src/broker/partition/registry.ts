@@ -17,7 +17,7 @@ import { logConfigOf } from './log-config-of.ts'
 import { nameLoneVoter } from './lone-voter.ts'
 import { Partition } from './partition.ts'
 import { producerHooks } from './producer-hooks.ts'
-import { isRemnant, type Replica } from './replica.ts'
+import type { Replica } from './replica.ts'
 
 export interface CurrentLeader {
   readonly leaderId: number
@@ -372,8 +372,6 @@ export class PartitionRegistry {
       }))
     log.config = logConfig
     nameLoneVoter(log, self)
-    // Where others have what is missing, they are to fill it again.
-    if (log.damage !== null && !isRemnant(log, self)) await this.#cutDamage(log)
     const partition = this.#partitionOf(topic, self, log)
     this.#network.begin(partition.replica.consensus, isPreferred)
     return { topic, partition }
@@ -407,40 +405,33 @@ export class PartitionRegistry {
 
   /**
    * Discards a follower's log, which is corrupt or has missed purged tombstones, so that the leader replicates it again.
-   * Resolves to false if that is not possible now. @throws StorageError
+   * With `repair`, the log is reopened instead, after that function has repaired its files. Either way the partition
+   * gets a new replica. Resolves to false if that is not possible now. @throws StorageError
    */
-  async renew(partition: Partition): Promise<boolean> {
+  async renew(partition: Partition, repair?: () => Promise<void>): Promise<boolean> {
     const { index, log, replica } = partition
     const { consensus } = replica
     const topic = this.#topicsById.get(partition.topicId)
+    // The metadata replica cannot be replaced while the broker runs. The next start repairs its log.
+    if (log.damage !== null && this.#private.includes(partition)) log.batches.context.health.fail(log.damage)
     const mayBeginAnew = (): boolean =>
       topic?.partitions[index] === partition &&
-      !(topic.deleted || consensus.isLeading || log.refusal() !== null || log.replica.isCutting)
+      (log.refusal() === null || log.refusal() === 'damaged') &&
+      !(topic.deleted || consensus.isLeading || log.replica.isCutting)
+    // The caller may be inside a call into the Raft group.
+    await Promise.resolve()
     if (!mayBeginAnew()) return false
-    // What comes from the leader is yet to be compacted, and the disk says so before any of it is there.
-    if (log.cleanedEnd !== null) log.cleanedEnd = log.startOffset
-    await this.#directory!.keepCleanedEnds()
-    if (!mayBeginAnew() || (log.cleanedEnd ?? 0) > log.startOffset) return false
     replica.resign()
     this.#network.end(consensus)
     log.onProgress = null
-    await log.replica.drop()
+    if (repair === undefined) await log.replica.drop()
+    const next = repair === undefined ? log : await this.#directory!.reopenPartition(log, repair)
     if (topic!.deleted || topic!.partitions[index] !== partition) return true
-    const renewed = this.#partitionOf(topic!, consensus.self, log)
+    const renewed = this.#partitionOf(topic!, consensus.self, next)
+    renewed.configure(topic!.config)
     topic!.partitions[index] = renewed
     this.#network.begin(renewed.replica.consensus, false)
     return true
-  }
-
-  async #cutDamage(log: Log): Promise<void> {
-    await log.replica.cutDamage()
-    if (log.cleanedEnd !== null) await this.#directory!.keepCleanedEnds()
-    this.#logger.warn('truncated a corrupt log; this replica cannot lead until it has caught up', {
-      topic: log.topic,
-      partition: log.partition,
-      intactToOffset: log.endOffset,
-      missingToOffset: log.replica.claim?.offset,
-    })
   }
 
   /** The log of this replica, if it has one. That of another one, which was here before, goes. */

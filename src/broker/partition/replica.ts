@@ -76,6 +76,8 @@ export class Replica {
     contradicted: (follower: ReplicaId, endOffset: number) => void
     /** See PurgeGuardOptions.rebuild. */
     rebuild: () => Promise<boolean>
+    /** See DamageGuardOptions.damageCut. */
+    damageCut: () => void
     /** Takes the replica when somebody begins to wait for it: from then on `expireWaiters` is to be called. */
     awaited: Set<Replica>
   }) {
@@ -95,6 +97,10 @@ export class Replica {
       isEmpty: () => this.#log.sizeBytes === 0 && this.#producers.count === 0,
       wasCut: (offset) => this.#uncommitted.cutTo(offset),
       cutEnded: () => this.startMoved(),
+      damageCut: () => {
+        options.damageCut()
+        this.startMoved()
+      },
       startMoved: () => this.startMoved(),
       mayWait: (follower) => this.#mayWait(follower),
       changed: () => this.#changed(),

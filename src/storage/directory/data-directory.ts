@@ -28,7 +28,7 @@ import type { TailCache } from '../log/tail-cache.ts'
 import type { RecoveryReport } from '../recovery/log-opener.ts'
 import { DirectoryExports } from './directory-exports.ts'
 import { type DirectoryMeta, loadMeta } from './directory-meta.ts'
-import { openLogs } from './open-logs.ts'
+import { openLogs, reopenLog } from './open-logs.ts'
 import { PartitionChanges } from './partition-changes.ts'
 import { makePartitionDirectory } from './partition-directories.ts'
 import { refuseUnfinished } from './unfinished-restore.ts'
@@ -99,6 +99,7 @@ export class DataDirectory {
   #timer: Timer | null = null
   #checkpointing: Promise<void> | null = null
   readonly #making = new Set<string>()
+  readonly #reopening = new Map<string, Promise<unknown>>()
   #isClosed = false
   #cleanedLsn = 0
   /** The timers of the removal of deleted partitions' directories. */
@@ -275,14 +276,45 @@ export class DataDirectory {
   }
 
   /**
+   * Lets `repair` change the files of a damaged log, and resolves to the reopened log. A repair that runs out of space or
+   * file descriptors stays incomplete. Any other error fails the directory. @throws StorageError
+   */
+  async reopenPartition(log: Log, repair: () => Promise<void>): Promise<Log> {
+    const name = partitionName(log.topic, log.partition)
+    assert(this.#logs.get(name) === log && log.damage !== null, 'only an open, damaged log can be reopened')
+    this.#changes.refuseIfClosing(log.path)
+    const reopening = this.#changes.run(async () => {
+      await repair().catch(unlessLack)
+      await log.abandon()
+      const reopened = await reopenLog(this.#options, this.#context, log)
+      this.#logs.set(name, reopened)
+      this.#exports.wasFound(reopened)
+      return this.journal.lastLsn
+    })
+    this.#reopening.set(name, reopening)
+    try {
+      await reopening
+      return this.#logs.get(name)!
+    } catch (error) {
+      const failure = asStorageError(error, log.path)
+      this.#context.health.fail(failure)
+      throw failure
+    } finally {
+      this.#reopening.delete(name)
+    }
+  }
+
+  /**
    * Ends a log and removes its files. Resolves when it would not be found again after a crash; the bytes go after
    * file.delete.delay.ms, and readers that hold a part of them keep it until they are done. A directory that is closing
    * deletes no more.
    */
-  async deletePartition(log: Log): Promise<void> {
+  async deletePartition({ group }: Log): Promise<void> {
     const { fileSystem, environment, journal, health } = this.#context
-    const name = partitionName(log.topic, log.partition)
-    assert(this.#logs.get(name) === log, 'a log must be open in this data directory to be deleted')
+    const name = partitionName(group.topic, group.partition)
+    if (this.#reopening.has(name)) await this.#reopening.get(name)
+    const log = this.#logs.get(name)
+    assert(log?.group === group, 'a log must be open in this data directory to be deleted')
     this.#changes.refuseIfClosing(log.path)
     this.#logs.delete(name)
     const unique = environment.randomBytes(16).toString('hex')

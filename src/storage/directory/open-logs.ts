@@ -58,6 +58,16 @@ export async function openLogs(
   return { logs, reports }
 }
 
+/** Opens a log of a running data directory again, as a restart would. The given log must have been abandoned. */
+export async function reopenLog(options: OpenOptions, context: LogContext, log: Log): Promise<Log> {
+  const { group, cleanedEnd } = log
+  const adoption = new Adoption(context.fileSystem, options.path)
+  const state = { cleanedEnd, purgedEnd: 0, isMissing: false }
+  const opened = await openPartition(options, context, adoption, nameOf(group), group, state)
+  await context.journal.durable(context.journal.lastLsn)
+  return opened!.log
+}
+
 function nameOf(group: JournalGroup): string {
   return partitionName(group.topic, group.partition)
 }

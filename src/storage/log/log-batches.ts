@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { batchBaseOffset, batchRecordCount } from '../../protocol/record-batch.ts'
-import { asStorageError } from '../files/storage-error.ts'
+import { asStorageError, isUnreadable, type StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { Appender } from './appender.ts'
 import { emptyBatches } from './empty-batches.ts'
@@ -192,9 +192,15 @@ export class LogBatches {
 
   /**
    * Ends the log at `offset`, a boundary of batches, at once. The files follow when the journal is durable up to `lsn`, where
-   * it says so. `whenCut` is done when they are too, before anything is written again. What goes wrong ends the directory.
+   * it says so. `whenCut` is done when they are too, before anything is written again. If the records before `offset`
+   * are corrupt or missing, `onDamage` is called and the files are left unfinished. Any other error fails the directory.
    */
-  async cutTo(offset: number, lsn: number, whenCut: () => Promise<void>): Promise<void> {
+  async cutTo(
+    offset: number,
+    lsn: number,
+    whenCut: () => Promise<void>,
+    onDamage: (fault: StorageError) => void,
+  ): Promise<void> {
     this.#isCutting = true
     this.cutCount++
     this.#endOffset = offset
@@ -209,7 +215,7 @@ export class LogBatches {
       await this.snapshots.removeBeyond(offset)
       await this.aborted.truncateTo(offset, this.segments.baseOffsets())
       await whenCut()
-    })
+    }, onDamage)
   }
 
   /** Empties the log as `cutTo` does, but nothing is left: it goes on at `startOffset`. */
@@ -232,15 +238,18 @@ export class LogBatches {
   }
 
   /** Runs `change` while the appender stands still. */
-  async #whileStill(change: () => Promise<void>): Promise<void> {
+  async #whileStill(change: () => Promise<void>, onDamage?: (fault: StorageError) => void): Promise<void> {
     await this.appender.drained()
     await this.appender.pause()
     try {
       await change()
     } catch (error) {
       const failure = asStorageError(error, this.path)
-      this.context.health.fail(failure)
-      throw failure
+      if (onDamage !== undefined && isUnreadable(error)) onDamage(error)
+      else {
+        this.context.health.fail(failure)
+        throw failure
+      }
     } finally {
       this.#isCutting = false
       this.appender.resume()

@@ -24,8 +24,8 @@ export class LogReplica {
   readonly #onProgress: () => void
   readonly #restore: () => Promise<void>
   #damage: StorageError | null
-  /** Whether the damage lies among the records, somewhere: the state that follows from them is not known. */
-  #isStateLost = false
+  /** The file whose records could not be replayed, so that the state derived from them is unknown. Null if there is none. */
+  #unreadablePath: string | null = null
   #isYielding = false
   #durableStartOffset: number
   /** See `stickAt`; null: there was nothing like that. */
@@ -74,16 +74,16 @@ export class LogReplica {
     return this.#damage
   }
 
-  /** A start has found records that what it must know depends on broken: the log is read, and takes nothing. */
+  /** Records that a replay or a truncation could not read the log. The log rejects appends until `cutDamage` is called. */
   foundDamaged(fault: StorageError): void {
-    this.#isStateLost = true
+    this.#unreadablePath = fault.path
     this.#damage ??= fault
     this.#journal.forget(this.#group.ref)
   }
 
   /** Whether damage prevented the producer state and the aborted transactions from being restored. */
   get isStateLost(): boolean {
-    return this.#isStateLost
+    return this.#unreadablePath !== null
   }
 
   get hardState(): { readonly term: number; readonly votedFor: ReplicaId | null } {
@@ -136,8 +136,9 @@ export class LogReplica {
     this.#isYielding = isYielding
   }
 
-  /** Whether others can't go on without something here that is damaged, and not committed. */
+  /** Whether the log is damaged, or followers need an uncommitted batch that is corrupt. Another replica must lead. */
   get isStuck(): boolean {
+    if (this.#damage !== null) return true
     const { endOffset, highWatermark } = this.#batches
     return this.#stuckAt !== null && highWatermark <= this.#stuckAt && this.#stuckAt < endOffset
   }
@@ -221,47 +222,59 @@ export class LogReplica {
   }
 
   /**
-   * Cuts a damaged log where it breaks off, so that a leader can fill it again; one that breaks off where it starts, or somewhere among
-   * its records, is emptied. What is missing stays claimed. Resolves as `truncateTo` does.
+   * Truncates a damaged log to an intact prefix, so that a leader can fill it again. The prefix may be empty. Everything
+   * that the log had stays claimed. Resolves like `truncateTo`.
    */
   async cutDamage(): Promise<void> {
     assert(
       this.#damage !== null && !this.#batches.isCutting,
       'a log must be corrupt before its corrupt tail is truncated',
     )
-    const { endOffset, startOffset, segments } = this.#batches
-    const { marks } = this.#group
-    const isLeft = segments.list[0]!.baseOffset <= startOffset && endOffset >= startOffset
-    const isEmptied = this.#isStateLost || !isLeft
+    // A truncation can find earlier damage. Each round shortens the log.
+    while (this.#damage !== null) await this.#cutToIntactEnd()
+  }
+
+  async #cutToIntactEnd(): Promise<void> {
+    const { marks, ref, startOffset } = this.#group
     const { cleanedEnd } = this.#batches
-    // What comes from the leader is yet to be compacted.
-    if (cleanedEnd !== null)
-      this.#batches.cleanedEnd = Math.min(cleanedEnd, isEmptied ? startOffset : endOffset)
-    if (isEmptied) {
-      // A log that was whole but for this may hold more than it has claimed yet.
-      if (this.#isStateLost) this.owe(this.position())
+    const endOffset = this.#intactEnd()
+    // Such a log may hold more than it has claimed yet.
+    if (this.#unreadablePath !== null) this.owe(this.position())
+    this.#batches.highWatermark = startOffset
+    if (cleanedEnd !== null) {
+      // The records from the leader have not been compacted here. The journal records that before the truncation.
+      this.#batches.cleanedEnd = Math.min(cleanedEnd, endOffset ?? startOffset)
+      this.#journal.append({ type: 'cleaned', ref, endOffset: this.#batches.cleanedEnd })
+    }
+    if (endOffset === null) {
       const lsn = this.#marks.reset(marks.first(), startOffset, true)
       await this.#batches.startOver(startOffset, lsn, () => this.#filesFollowed())
       return
     }
-    let index = marks.count - 1
-    while (index > 0 && marks.at(index).startOffset > endOffset) index--
-    const { term, minor } = marks.at(index)
+    const { term, minor } = marks.at(marks.indexAt(endOffset))
     const keep = { term, minor, offset: endOffset }
-    const lsn = this.#marks.cut(keep, [], { cutsBatches: true, keepsClaim: true })
-    await this.#cutBatches(endOffset, lsn)
+    await this.#cutBatches(endOffset, this.#marks.cut(keep, [], { cutsBatches: true, keepsClaim: true }))
   }
 
-  /** Drops a log that was whole, as `cutDamage` empties one: all that it had stays claimed. */
+  /** The end of the prefix that a damaged log keeps, or null if it keeps nothing. */
+  #intactEnd(): number | null {
+    const { endOffset, startOffset, segments } = this.#batches
+    if (segments.list[0]!.baseOffset > startOffset || endOffset < startOffset) return null
+    if (this.#unreadablePath === null) return endOffset
+    const base = segments.list.find(({ logPath }) => logPath === this.#unreadablePath)?.baseOffset
+    return base !== undefined && base > startOffset && base < endOffset ? base : null
+  }
+
+  /** Empties an intact log, or truncates a damaged one like `cutDamage`. Everything that the log had stays claimed. */
   async drop(): Promise<void> {
-    const { startOffset, path } = this.#batches
-    this.foundDamaged(new StorageError('corrupt', path, 'the log is being discarded and replicated again'))
-    this.#batches.highWatermark = startOffset
+    const reason = 'the log is being discarded and replicated again'
+    if (this.#damage === null) this.foundDamaged(new StorageError('corrupt', this.#batches.path, reason))
     await this.cutDamage()
   }
 
   #cutBatches(offset: number, lsn: number): Promise<void> {
-    return this.#batches.cutTo(offset, lsn, () => this.#filesFollowed())
+    const whenCut = (): Promise<void> => this.#filesFollowed()
+    return this.#batches.cutTo(offset, lsn, whenCut, (fault) => this.foundDamaged(fault))
   }
 
   /** Drops everything: the log is empty and starts at `startOffset` under `mark` (a replica that is sent a newer start). */
@@ -282,7 +295,7 @@ export class LogReplica {
     const { ref, startOffset } = this.#group
     if (this.#damage !== null) this.#claim.register()
     this.#damage = null
-    this.#isStateLost = false
+    this.#unreadablePath = null
     if (this.#stuckAt !== null && this.#stuckAt >= this.endOffset) this.#stuckAt = null
     await this.#journal.durable(this.#journal.append({ type: 'log-start', ref, startOffset }))
     this.#durableStartOffset = startOffset
