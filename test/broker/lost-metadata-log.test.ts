@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { METADATA_TOPIC } from '../../src/broker/metadata/internal-topics.ts'
+import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import { NetworkedCluster } from '../support/networked-cluster.ts'
 
 const METADATA_PATH = `/data/${METADATA_TOPIC}-0`
@@ -28,4 +29,18 @@ test('a member that also lost its journal does not create a second cluster with 
   for (const name of await disk.list('/data'))
     if (name.startsWith('raft.')) await disk.unlink(`/data/${name}`)
   await expect(cluster.done(cluster.start(1, 1))).rejects.toThrow('the journal file is missing')
+}, 30_000)
+
+test('a broker that was killed during its first join resumes the join without --join', async () => {
+  const disk = new MemoryFileSystem()
+  let hasMeta = false
+  disk.onOperation = ({ path }) => {
+    hasMeta ||= path.includes('meta.properties.tmp')
+    return hasMeta && path.includes('raft.') ? 'io' : null
+  }
+  cluster.disks.set(4, disk)
+  await expect(cluster.done(cluster.start(4, 4, { 'peer.join': 'h1:9192' }))).rejects.toThrow('injected')
+  cluster.disks.set(4, disk.kill())
+  await cluster.done(cluster.start(4, 4))
+  expect(await cluster.done(cluster.voters(4))).toEqual([1, 2, 3])
 }, 30_000)

@@ -4,13 +4,13 @@ import type { Network } from '../../base/network.ts'
 import { type Uuid, uuidFromRandom, uuidFromString } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { findMeta } from '../../storage/directory/directory-meta.ts'
-import type { FileSystem } from '../../storage/files/file-system.ts'
+import { type FileSystem, readWhole, replaceFile } from '../../storage/files/file-system.ts'
 import type { PeerAddress } from '../metadata/broker-image.ts'
 import { BROKERS_MAX } from '../metadata/broker-plans.ts'
 import { type FeatureRange, OWN_FEATURES, OWN_RANGES } from '../metadata/features.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
-import { hostAndPortOf } from '../options/host-and-port.ts'
+import { formatHostAndPort, hostAndPortOf } from '../options/host-and-port.ts'
 import { isUuid } from '../peers/fields.ts'
 import { requestAsGuest } from '../peers/guest.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
@@ -27,6 +27,8 @@ const RETRY_MS = 500
 const SILENT_ROUNDS = 4
 /** The same reason is said again after so many. */
 const ROUNDS_PER_LINE = 120
+/** Lists the peer addresses of the cluster that accepted this data directory, one on each line. */
+const JOINED_NAME = 'joined-cluster'
 
 /** Another broker, and where it is reached. */
 export interface Member {
@@ -100,13 +102,41 @@ export async function identify(setting: {
   const isFounded = options.get('peer.initial.brokers') !== null
   if (isMember) return { ...alone, isFounder: false }
   const directoryId = known ?? uuidFromRandom(environment.randomBytes(16))
-  const addresses = isFounded ? await agreeOnFounder(setting, directoryId) : options.get('peer.join')
+  const addresses = isFounded
+    ? await agreeOnFounder(setting, directoryId)
+    : (options.get('peer.join') ?? (await interruptedJoin(setting)))
   if (addresses === null) {
     if (setting.listensForClaims) await checkAddressUnclaimed(setting, directoryId)
     return { ...alone, directoryId: isFounded ? directoryId : undefined, isFounder: true }
   }
   const { clusterId, ...answer } = await join(setting, addresses, directoryId, isNodeSet ? nodeId : null)
+  if (found === null) {
+    // This precedes meta.properties, which would otherwise let the next start create a second cluster with the same ID.
+    const lines = answer.members.map((member) => `${formatHostAndPort(member)}\n`)
+    await fileSystem.makeDirectory(options.dataDirectory)
+    await replaceFile(fileSystem, options.dataDirectory, JOINED_NAME, Buffer.from(lines.join('')))
+  }
   return { ...answer, clusterId, directoryId, hasJoined: true, isFounder: false }
+}
+
+/** The addresses through which to resume a join that ended before the metadata log was created; null if there was none. */
+async function interruptedJoin({
+  options,
+  fileSystem,
+  logger,
+}: Parameters<typeof identify>[0]): Promise<string[] | null> {
+  const path = `${options.dataDirectory}/${JOINED_NAME}`
+  if ((await fileSystem.stat(path)) === null) return null
+  const addresses = String(await readWhole(fileSystem, path))
+    .trim()
+    .split('\n')
+  logger.info(
+    'found an interrupted join and resumed it; to create a new cluster instead, empty the data directory',
+    {
+      addresses: addresses.join(', '),
+    },
+  )
+  return addresses
 }
 
 async function join(
