@@ -34,6 +34,11 @@ export function nodeOfReplica(id: ReplicaId): number {
   return Number.parseInt(id, 10)
 }
 
+/** The generation of the reassignment that created a replica, or FIRST_GENERATION. */
+export function generationOfReplica(id: ReplicaId): number {
+  return Number(id.split('.')[2] ?? FIRST_GENERATION)
+}
+
 /** The directory that a name says; null: it says none. */
 export function directoryOfReplica(id: ReplicaId): Uuid | null {
   return uuidFromString(id.split('.')[1] ?? '')

@@ -142,10 +142,11 @@ export class PartitionDuties {
       this.#moving.delete(partition)
       return
     }
+    // An image that shows this leader's report also shows every reassignment that an earlier leader carried out.
+    const isCurrent = known.leaderEpoch === replica.leaderEpoch
     // Else its broker may have heard already that it is wanted no more, and have deleted it (ADR 32).
-    const mayVote = (id: ReplicaId): boolean =>
-      known.leaderEpoch === replica.leaderEpoch && known.learners.includes(id)
-    const isDone = this.#voters.pursue(replica.consensus, known.replicaIds, { mayVote })
+    const mayVote = (id: ReplicaId): boolean => known.learners.includes(id)
+    const isDone = this.#voters.pursue(replica.consensus, known.replicaIds, { mayVote, isCurrent })
     // Until the metadata have let go of it: a report does not count for that where other replicas were changed meanwhile.
     if (known.learners.some((id) => !known.replicaIds.includes(id))) this.#report(partition)
     else if (isDone) this.#moving.delete(partition)

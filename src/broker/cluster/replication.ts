@@ -1,5 +1,5 @@
 import type { Environment, Timer } from '../../base/environment.ts'
-import { isReplicaIn, nodeOfReplica, type ReplicaId } from '../../base/replica-id.ts'
+import { generationOfReplica, isReplicaIn, nodeOfReplica, type ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { BEAT_MS } from '../../raft/beats/beat.ts'
 import { beatFields, readBeat, readReply, replyFields } from '../../raft/beats/beat-codec.ts'
@@ -145,7 +145,8 @@ export class Replication implements ReplicaNetwork, HeldCommits {
     const known = image?.topicsById.get(topicId)?.partitions[partition]
     const broker = image?.brokers.get(nodeOfReplica(voter))
     if (known === undefined || broker === undefined || hasReplica(broker, voter)) return false
-    return keptReplicas(known).includes(self)
+    // A replica that is newer than the image can be in a directory that the image does not know yet.
+    return generationOfReplica(voter) <= image!.given.generation && keptReplicas(known).includes(self)
   }
 
   mayCommit(replica: Consensus): boolean {

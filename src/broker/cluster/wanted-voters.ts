@@ -9,6 +9,8 @@ interface Others {
   readonly observers?: readonly ReplicaId[]
   /** Whether a wanted one may become a voter now. Until then it is sent the log. */
   readonly mayVote?: (replica: ReplicaId) => boolean
+  /** False if the wanted replicas may be outdated. The voters then stay as they are. Default: true. */
+  readonly isCurrent?: boolean
 }
 
 /** Makes the voters of groups that are led here the wanted ones, a step each time it is asked to. */
@@ -20,7 +22,7 @@ export class WantedVoters {
   pursue(
     replica: Consensus,
     wanted: readonly ReplicaId[],
-    { observers = [], mayVote = () => true }: Others = {},
+    { observers = [], mayVote = () => true, isCurrent = true }: Others = {},
   ): boolean {
     if (!replica.isLeading) return true
     const { current, old } = replica.voters
@@ -30,7 +32,7 @@ export class WantedVoters {
     // Also without those who were fed until now.
     if (!isSameSet(replica.followers, [...followers])) replica.feed(fed)
     const isDone = old === null && isSameSet(current, wanted)
-    const mayChange = old === null && wanted.every((id) => current.includes(id) || mayVote(id))
+    const mayChange = isCurrent && old === null && wanted.every((id) => current.includes(id) || mayVote(id))
     if (!isDone && mayChange && this.#areReady(replica, wanted)) replica.changeVoters(wanted)
     this.#highWatermarks.set(replica, replica.commit.offset)
     return isDone
