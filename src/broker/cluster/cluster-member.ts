@@ -25,6 +25,7 @@ import { ClaimSender } from './address-claims.ts'
 import { AddressDiscovery } from './address-discovery.ts'
 import type { ClusterClock } from './cluster-clock.ts'
 import { tellCommits } from './commit-news.ts'
+import { ControllerLog } from './controller-log.ts'
 import type { HeldCommits } from './cut-part.ts'
 import { DiskDuties } from './disk-duties.ts'
 import { serveStanding, tellStrangers } from './founding.ts'
@@ -178,7 +179,8 @@ export class ClusterMember {
     const { environment, logger, options } = this.#setting
     this.#metadata = metadata
     this.#setting.replication.follow(metadata)
-    const follower = new MetadataFollower(partition, metadata, environment, logger)
+    const controllerLog = new ControllerLog(partition, this.peers)
+    const follower = new MetadataFollower(partition, metadata, environment, logger, controllerLog)
     const changed = (isLed: boolean): void => {
       if (isLed) {
         follower.pause()

@@ -10,10 +10,13 @@ import { MetadataState } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { TopicDeletions } from '../metadata/topic-deletions.ts'
 import type { Partition } from '../partition/partition.ts'
+import type { ControllerLog } from './controller-log.ts'
 
 const READ_BYTES = 256 * 1024
 /** The pause until it looks again where the log could not be read, or its leader has not said yet how far it is. */
 const LOOK_AGAIN_MS = 100
+/** How often an idle follower checks whether its disk has filled up, which no commit would announce. */
+const DISK_CHECK_MS = 1000
 
 /** An image that is made from the start of the log, and not shown before it is complete. */
 interface NewImage {
@@ -28,6 +31,7 @@ export class MetadataFollower {
   readonly #metadata: MetadataNode
   readonly #environment: Environment
   readonly #logger: Logger
+  readonly #controllerLog: ControllerLog | null
   readonly #unsubscribe: () => void
   #timer: Timer | null = null
   /** The fault that was told last; '' since something was read. */
@@ -39,7 +43,14 @@ export class MetadataFollower {
   #hasMore = false
   #newImage: NewImage | null = null
 
-  constructor(partition: Partition, metadata: MetadataNode, environment: Environment, logger: Logger) {
+  constructor(
+    partition: Partition,
+    metadata: MetadataNode,
+    environment: Environment,
+    logger: Logger,
+    controllerLog: ControllerLog | null = null,
+  ) {
+    this.#controllerLog = controllerLog
     this.#partition = partition
     this.#metadata = metadata
     this.#environment = environment
@@ -77,6 +88,7 @@ export class MetadataFollower {
       while (this.#hasMore && !this.#isPaused) {
         this.#hasMore = false
         while (!this.#isPaused && (await this.#readNext())) this.#fault = ''
+        if (!this.#isPaused && this.#lacksDiskSpace) await this.#readFromController()
       }
     } catch (error) {
       if (error instanceof AssertionError) throw error
@@ -85,7 +97,33 @@ export class MetadataFollower {
     this.#isReading = false
     const isBehind =
       this.#newImage !== null || this.#metadata.shownEnd < this.#partition.replica.highWatermark
-    if (isBehind && !this.#isPaused) this.#lookAgain()
+    if (!this.#isPaused) this.#lookAgain(isBehind || this.#lacksDiskSpace ? LOOK_AGAIN_MS : DISK_CHECK_MS)
+  }
+
+  get #lacksDiskSpace(): boolean {
+    const { log } = this.#partition
+    return log.isShort || log.refusal() === 'full'
+  }
+
+  /**
+   * Applies the committed events that the local replica could not store. A broker with a full disk must still see
+   * deleted topics and new retention settings, and pass read barriers, because that is how it frees disk space.
+   */
+  async #readFromController(): Promise<void> {
+    const pauseCount = this.#pauseCount
+    let image: NewImage | null = null
+    for (;;) {
+      const { shownEnd } = this.#metadata
+      const from: number = image?.endOffset ?? (Number.isFinite(shownEnd) ? shownEnd : -1)
+      const slice = (await this.#controllerLog?.read(from)) ?? null
+      if (slice === null || this.#pauseCount !== pauseCount) return
+      if (slice.fromOffset !== from) image = this.#emptyImage(slice.fromOffset)
+      if (slice.bytes.length === 0) break
+      const events = eventsIn(slice.bytes, slice.fromOffset)
+      if (image === null) this.#metadata.follow(events, slice.endOffset)
+      else addTo(image, events, slice.endOffset)
+    }
+    if (image !== null) this.#metadata.show(image.state, image.deletions, image.endOffset)
   }
 
   #failed(reason: string): void {
@@ -94,8 +132,9 @@ export class MetadataFollower {
     this.#fault = reason
   }
 
-  #lookAgain(): void {
-    this.#timer ??= this.#environment.setTimer(LOOK_AGAIN_MS, () => {
+  #lookAgain(delayMs: number): void {
+    this.#timer?.cancel()
+    this.#timer = this.#environment.setTimer(delayMs, () => {
       this.#timer = null
       this.#wake()
     })
@@ -125,24 +164,22 @@ export class MetadataFollower {
     if (bytes.length === 0) return false
     const events = eventsIn(bytes, from)
     if (isShown) this.#metadata.follow(events, read.endOffset)
-    else this.#addToNew(events, read.endOffset)
+    else addTo(this.#newImage!, events, read.endOffset)
     return true
   }
 
   #beginAnew(startOffset: number): void {
     if (this.#newImage !== null && this.#newImage.endOffset >= startOffset) return
-    const { clusterId, nodeId } = this.#metadata.image
-    const state = new MetadataState(clusterId, nodeId)
-    this.#newImage = { state, deletions: new TopicDeletions(), endOffset: startOffset }
+    this.#newImage = this.#emptyImage(startOffset)
   }
 
-  #addToNew(events: readonly MetadataEvent[], endOffset: number): void {
-    const image = this.#newImage!
-    for (const event of events) {
-      image.deletions.apply(event, image.state)
-      image.state.apply(event)
+  #emptyImage(startOffset: number): NewImage {
+    const { clusterId, nodeId } = this.#metadata.image
+    return {
+      state: new MetadataState(clusterId, nodeId),
+      deletions: new TopicDeletions(),
+      endOffset: startOffset,
     }
-    image.endOffset = endOffset
   }
 
   /**
@@ -158,6 +195,14 @@ export class MetadataFollower {
     this.#newImage = null
     this.#metadata.show(image.state, image.deletions, image.endOffset)
   }
+}
+
+function addTo(image: NewImage, events: readonly MetadataEvent[], endOffset: number): void {
+  for (const event of events) {
+    image.deletions.apply(event, image.state)
+    image.state.apply(event)
+  }
+  image.endOffset = endOffset
 }
 
 function eventsIn(bytes: Buffer, from: number): MetadataEvent[] {

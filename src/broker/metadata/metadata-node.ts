@@ -372,9 +372,9 @@ export class MetadataNode {
     const leadership = this.#leadership
     if (leadership === null || leadership.refusal === 'not-leader') return null
     if (this.#isBehind) return { refused: 'loading' }
-    // A read barrier writes nothing, and retention needs it most when the disk is full.
+    // A read barrier waits for no write, because retention needs it most when full disks prevent every commit.
     const isRead = command.kind === 'alter-configs' && command.alterations.length === 0
-    if (isRead && this.#servedLog?.refusal() === 'unavailable') {
+    if (isRead && this.#servedLog !== null) {
       if ((await this.#servedLog.confirmLeadership()) === false) return null
       return { outcome: { kind: command.kind, alterations: [] }, endOffset: this.#shownEnd }
     }
