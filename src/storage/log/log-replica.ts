@@ -297,6 +297,8 @@ export class LogReplica {
     this.#damage = null
     this.#unreadablePath = null
     if (this.#stuckAt !== null && this.#stuckAt >= this.endOffset) this.#stuckAt = null
+    // Shutdown does not wait for a truncation. Without the following record, the next start repeats it.
+    if (this.#journal.isClosing) return
     await this.#journal.durable(this.#journal.append({ type: 'log-start', ref, startOffset }))
     this.#durableStartOffset = startOffset
     await this.#restore()
