@@ -10,7 +10,7 @@ const REQUEST_MS_MAX = 1000
 const READ_BYTES = 256 * 1024
 
 /** Committed batches of the metadata log. `bytes` is empty at the end of the log. */
-export interface LogSlice {
+interface LogSlice {
   /** The requested offset, or the log start offset if that is higher. */
   readonly fromOffset: number
   readonly endOffset: number
