@@ -24,6 +24,7 @@ import { type DumpOptions, logDump } from '../log-dump.ts'
 import { parseCount, parseOffset } from '../parse.ts'
 import { formatBytes, Progress } from '../progress.ts'
 import { reportedEpochsIn } from '../reported-epochs.ts'
+import { reportTransaction } from '../transaction-report.ts'
 import type { Wiring } from '../wiring.ts'
 
 /** The options of `log check`. */
@@ -149,6 +150,7 @@ async function acceptLosses(
         await io.out(`${isDone ? 'discarded' : 'would discard'}: ${which} of ${topic} [${partition}]\n`)
       }
     }
+    for (const part of loss.decided) await reportTransaction(io, json, loss, part, part.outcome, isDone)
   }
   if (count + missingCount === 0) io.note('no records are missing, so --accept-loss has no effect')
   else if (!isDone)
@@ -178,26 +180,10 @@ async function goOnWithoutOthers(
   const isBlank = ({ group }: Copy): boolean => group.marks.last().voters.length === 0
   const shared = logs.filter((log) => othersOf(log.group).length > 0 || (isNamed && isBlank(log)))
   const copies = isNamed ? shared : leaderless(io, shared, options.lost)
-  if (isDone && copies.length > 0) {
-    const { directory } = copies[0]!
-    const partitions = copies.map(({ topic, partition, endOffset, group }) => {
-      return { topic, partition, endOffset, without: nodesOf(group) }
-    })
-    const user = io.variables['SUDO_USER'] ?? io.variables['USER'] ?? 'unknown'
-    const epochs = await reportedEpochsIn(fileSystem, directory)
-    await noteRecovery(fileSystem, directory, { atMs: io.environment.wallMs(), user, partitions })
-    await goOnAlone(
-      fileSystem,
-      directory,
-      copies.map(({ group, endOffset }) => ({
-        group,
-        endOffset,
-        knownTerm: epochs.of(group.topicId, group.partition),
-      })),
-    )
-  }
+  if (isDone && copies.length > 0) await recover(io, fileSystem, copies)
   const gone = new Set<number>()
-  for (const { topic, partition, group, endOffset } of copies) {
+  for (const copy of copies) {
+    const { topic, partition, group, endOffset } = copy
     const without = nodesOf(group)
     for (const node of without) gone.add(node)
     const fields = {
@@ -217,6 +203,7 @@ async function goOnWithoutOthers(
       const what = `${topic} [${partition}] up to offset ${endOffset}, ${others}`
       await io.out(`${isDone ? 'recovered' : 'would recover'} from this replica: ${what}\n`)
     }
+    for (const part of copy.open) await reportTransaction(io, json, copy, part, 'unknown', isDone)
   }
   if (copies.length === 0)
     io.note(
@@ -229,6 +216,27 @@ async function goOnWithoutOthers(
       `records stored only on ${gone.size === 0 ? 'the lost replica' : `broker ${[...gone].join(' and ')}`} ${isDone ? 'are' : 'would be'} lost, and you must never start a broker with that old data again${isDone ? '' : ". This was a dry run: pass --yes to proceed, but only for partitions that 'millrace cluster health' reports without a leader"}`,
     )
   return copies.length
+}
+
+/** Records the unsafe recovery, and makes `copies` the only replicas of their partitions. */
+async function recover(io: Io, fileSystem: FileSystem, copies: readonly Copy[]): Promise<void> {
+  const { directory } = copies[0]!
+  const partitions = copies.map(({ topic, partition, endOffset, group }) => {
+    return { topic, partition, endOffset, without: nodesOf(group) }
+  })
+  const user = io.variables['SUDO_USER'] ?? io.variables['USER'] ?? 'unknown'
+  const epochs = await reportedEpochsIn(fileSystem, directory)
+  await noteRecovery(fileSystem, directory, { atMs: io.environment.wallMs(), user, partitions })
+  await goOnAlone(
+    fileSystem,
+    directory,
+    copies.map((copy) => ({
+      group: copy.group,
+      endOffset: copy.endOffset,
+      knownTerm: epochs.of(copy.group.topicId, copy.partition),
+      abortOpenTransactions: (term) => copy.abortOpenTransactions(term, io.environment.wallMs()),
+    })),
+  )
 }
 
 type Copy = Awaited<ReturnType<typeof lossesOf>>[number]

@@ -35,7 +35,7 @@ const RECORD_COUNT_POSITION = 57
 /** Attribute bits of the codec. */
 export const COMPRESSION_MASK = 0x07
 const LOG_APPEND_TIME_BIT = 0x08
-const TRANSACTIONAL_BIT = 0x10
+export const TRANSACTIONAL_BIT = 0x10
 const CONTROL_BIT = 0x20
 /** Attribute bit: the base timestamp is the time from which the batch's tombstones may go (KIP-534). */
 export const DELETE_HORIZON_BIT = 0x40

@@ -162,6 +162,31 @@ test.each(['delete', 'compact'])(
   },
 )
 
+test('a corrupt producer ID makes the replica copy the whole log, because its producer state may be wrong', async () => {
+  const { leader, bytes } = await filled({ 'log.scrub.interval.ms': '100' })
+  const hurt = cluster.members.find((member) => member !== leader)!
+  flip(hurt, 50)
+  await cluster.until(() => hurt.lines.some((line) => line.includes('discarded a corrupt log')))
+  const disk = hurt.broker.fileSystem
+  while ((await disk.stat(PATH))?.byteLength !== bytes.length) await cluster.pass(100)
+  expect(disk.peek(PATH).equals(bytes)).toBe(true)
+})
+
+test('replicas of a compacted log that are all corrupt in different places repair each other', async () => {
+  cluster = await MemoryCluster.start({ 'log.scrub.interval.ms': '100' })
+  await cluster.createTopic('t', { 'cleanup.policy': 'compact', 'segment.bytes': '1048576' })
+  const leader = await cluster.leaderOf('t')
+  for (let count = 0; count < BATCHES + 1; count++)
+    await cluster.done(produce(leader.client, 't', batchOf([VALUE])))
+  await cluster.pass(500)
+  const bytes = Buffer.from(leader.broker.fileSystem.peek(PATH))
+  for (const [index, member] of cluster.members.entries()) flip(member, 3 * index * VALUE.length + 5000)
+  for (const { broker } of cluster.members) {
+    const disk = broker.fileSystem
+    while ((await disk.stat(PATH)) === null || !disk.peek(PATH).equals(bytes)) await cluster.pass(100)
+  }
+})
+
 test('a file of a log that somebody has removed comes back from the other replicas when it is read', async () => {
   const { leader, bytes } = await filled({})
   const { broker } = cluster.members.find((member) => member !== leader)!
@@ -208,9 +233,15 @@ describe('records that no broker of a cluster has whole', () => {
     }
     await cluster.done(broker.restartInPlace(giveUp))
     expect(io.outText).toContain('discarded: record 3 of t [0]\n')
-    const isThereWithoutIt = ({ broker: { fileSystem } }: Member): boolean =>
-      fileSystem.peek(PATH).length < bytes.length - batchLength / 2
-    await cluster.until(() => cluster.members.every(isThereWithoutIt))
+    const repaired = broker.fileSystem.peek(PATH)
+    expect(repaired.length).toBeLessThan(bytes.length - batchLength / 2)
+    for (const { fileSystem } of cluster.members.map((member) => member.broker))
+      while (
+        (await fileSystem.stat(PATH)) === null ||
+        !fileSystem.peek(PATH).subarray(0, repaired.length).equals(repaired)
+      )
+        await cluster.pass(100)
+    await cluster.pass(500)
     const { errorCode, records } = await cluster.done(
       fetchOne(leader.client, 't', { fetchOffset: 3 }, { rackId: 'any' }),
     )

@@ -1,6 +1,7 @@
 import { bytesOf } from '../../base/byte-source.ts'
 import { nodeOfReplica } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { readForRepair } from '../../storage/compaction/repair-source.ts'
 import type { ReplicaSource } from '../partition/healer.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/registry.ts'
@@ -12,6 +13,7 @@ import { objectOf, whole } from '../peers/shapes.ts'
 const REQUEST = 'read-range'
 /** The same request for batches that may be uncommitted. The requester checks their leader epochs. */
 const WRITTEN_REQUEST = 'read-written-range'
+const COMPACTED_REQUEST = 'read-compacted-range'
 const REQUEST_MS_MAX = 10_000
 /** The most bytes of an answer, but for one batch that is larger. */
 const ANSWER_BYTES_MAX = 1024 * 1024
@@ -38,6 +40,7 @@ export class RangeReads {
     this.#registry = registry
     peers.serve(REQUEST, isRequest, (request) => this.#answer(request, true))
     peers.serve(WRITTEN_REQUEST, isRequest, (request) => this.#answer(request, false))
+    peers.serve(COMPACTED_REQUEST, isRequest, (request) => this.#readCompacted(request))
   }
 
   /** The other replicas of a partition that are there, each as a source of what is missing here; the leader's is the first. */
@@ -49,6 +52,8 @@ export class RangeReads {
       node,
       read: (from, to) =>
         this.#ask(node, isCommitted ? REQUEST : WRITTEN_REQUEST, { topicId, partition: index, from, to }),
+      readCompacted: (from, to) =>
+        this.#ask(node, COMPACTED_REQUEST, { topicId, partition: index, from, to }),
     }))
   }
 
@@ -59,6 +64,21 @@ export class RangeReads {
     } catch (error) {
       if (error instanceof PeerRequestError) return null
       throw error
+    }
+  }
+
+  async #readCompacted({ topicId, partition: index, from, to }: Request): Promise<Buffer | null> {
+    const partition = this.#registry.replicaOf(topicId, index)
+    if (partition === undefined || partition.log.replica.isCutting || partition.log.refusal() === 'closed')
+      return null
+    const limit = Math.min(to, partition.replica.lastStableOffset, partition.log.corruptions.readEnd(from))
+    if (from >= limit) return null
+    try {
+      const bytes = await readForRepair(partition.log, from, limit, ANSWER_BYTES_MAX)
+      return bytes?.length === 0 && limit < to ? null : bytes
+    } catch (error) {
+      partition.readFailed(error)
+      return null
     }
   }
 

@@ -33,6 +33,8 @@ interface Damaged {
 export interface ReplicaSource {
   readonly node: number
   readonly read: BatchSource
+  /** See `readForRepair`. */
+  readonly readCompacted: BatchSource
 }
 
 /** The copies of partitions that other brokers have. */
@@ -46,7 +48,8 @@ export interface OtherCopies {
 /**
  * Has segments that the disk has changed made whole by what other replicas hold, one after the other. Until then their readers are
  * answered CORRUPT_MESSAGE. A partition without other replicas stays as it is. Each replica compacts for itself, so that in a compacted
- * log a record may be missing here because of one that is missing there: such a log is made anew as a whole.
+ * log a record may be missing here because of one that is missing there: such a log is copied again as a whole.
+ * If no replica is intact, its segments are replaced one by one, as far as ADR 46 allows that.
  */
 export class Healer {
   /** Segments that were made whole since the start. */
@@ -136,7 +139,8 @@ export class Healer {
     const { partition, segment } = damaged
     const { log, topic, index, config } = partition
     const fields = { topic, partition: index, path: segment.logPath }
-    const sources = this.#copies.of(partition).map(({ read }) => read)
+    const isCompacted = log.cleanedEnd !== null || config.isCompacted
+    const sources = this.#copies.of(partition).map((copy) => (isCompacted ? copy.readCompacted : copy.read))
     if (sources.length === 0 || log.refusal() === 'closed') return true
     if (!log.batches.segments.list.includes(segment)) {
       // Compaction may have moved the corrupt batch to another segment.
@@ -150,19 +154,26 @@ export class Healer {
       return false
     }
     try {
-      if (log.cleanedEnd !== null || config.isCompacted) return await this.#renew(partition)
-      const mend = new SegmentMend(log, segment, { sources, isStopped: () => this.#isClosed })
+      if (isCompacted && (await this.#renew(partition))) return true
+      if (isCompacted && !isReplaceable(log, segment)) return false
+      const canCopy = this.#registry.get(topic, index) === partition
+      const mend = new SegmentMend(log, segment, {
+        sources,
+        isCompacted,
+        canCopy,
+        isStopped: () => this.#isClosed,
+      })
       const outcome = await mend.run()
+      if (outcome === 'needs-copy') return await this.#renew(partition)
       if (outcome === 'whole') {
         this.healedCount++
         log.corruptions.healed(segment.baseOffset, segment.endOffset)
         this.#logger.info('repaired corrupt records from another replica', {
           ...fields,
           bytes: mend.fetchedBytes,
-          ...(mend.givenUpCount > 0 ? { recordsLost: mend.givenUpCount } : {}),
         })
       }
-      if (outcome === 'unavailable') this.#giveWay(damaged)
+      if (outcome === 'unavailable' && !isCompacted) this.#giveWay(damaged)
       return outcome !== 'unavailable' && (await this.#rebuildAborted(partition))
     } catch (error) {
       if (error instanceof AssertionError) throw error
@@ -245,9 +256,12 @@ export class Healer {
     if (!(await this.#registry.renew(partition))) return false
     this.healedCount++
     log.corruptions.healed(0, Number.POSITIVE_INFINITY)
-    this.#logger.info('discarded a corrupt compacted log; replicating it again from the leader', {
-      ...{ topic, partition: index, endOffset },
-    })
+    this.#logger.info(
+      `discarded a corrupt ${partition.config.isCompacted ? 'compacted ' : ''}log; replicating it again from the leader`,
+      {
+        ...{ topic, partition: index, endOffset },
+      },
+    )
     return true
   }
 
@@ -266,6 +280,17 @@ export class Healer {
   #pause(): Promise<void> {
     return new Promise((resolve) => void this.#environment.setTimer(PAUSE_MS, resolve))
   }
+}
+
+/** Whether a segment of a compacted log may be replaced with batches from other replicas. Known corruption pauses compaction. */
+function isReplaceable(
+  { corruptions, batches, startOffset }: Log,
+  { baseOffset, endOffset }: Segment,
+): boolean {
+  return (
+    corruptions.within(baseOffset, endOffset).length > 0 &&
+    batches.purgedEnd <= Math.max(baseOffset, startOffset)
+  )
 }
 
 /** Whether another replica returns valid batches at the start of each of the ranges. */

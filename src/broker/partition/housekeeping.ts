@@ -90,8 +90,9 @@ export class Housekeeping {
       const neededFrom = partition.replica.isLed
         ? await this.#neededFrom(partition)
         : partition.log.startOffset
+      const { startOffset } = partition.log
       const deleted = await partition.log.applyRetention(nowMs, neededFrom ?? undefined)
-      if (deleted === 0) return
+      if (deleted === 0 && partition.log.startOffset === startOffset) return
       this.deletedSegments += deleted
       partition.replica.startMoved()
       const { topic, index, log } = partition

@@ -127,6 +127,8 @@ export class CompactionFilter {
     const isOver = isControl
       ? endsNothing && this.#mayPurge(buffer, position)
       : transactions.isAborted(buffer, position)
+    // The header of a corrupt batch must not decide that the batch is removed.
+    if (!this.#isWithin && !checkBatchCrc(buffer, position)) return this.#copy(buffer, position)
     const staysEmpty = isKept || this.#isLastOfProducer(buffer, position)
     const selection = isOver ? 'some' : this.#select(buffer, position, isControl, plain)
     if (selection === 'unfinished') return TO_BE_CONTINUED
@@ -166,7 +168,6 @@ export class CompactionFilter {
       this.#maxTimestamp = NO_TIMESTAMP
       this.#hasTombstone = false
       if (batchRecordCount(buffer, position) === 0) return 'some'
-      if (!checkBatchCrc(buffer, position)) return 'all'
       cursor.reset(readable, at)
     }
     let left = SLICE_COST

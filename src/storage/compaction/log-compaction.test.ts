@@ -272,6 +272,17 @@ describe('compaction', () => {
     expect(batchBaseOffset((await readBytes(log, 0, 1)).bytes, 0)).toBeGreaterThan(0)
   })
 
+  it('does not remove a batch whose corrupt header has no record count', async () => {
+    const opened = await openCompacted()
+    appendKeyed(opened.log, opened.producers, [{ key: 'only', value: 'the only value' }])
+    fill(opened, 20)
+    await flush(opened)
+    const path = '/data/t-0/00000000000000000000.log'
+    opened.fileSystem.poke(path, 60, Buffer.from([0]))
+    await compact(opened.log, opened.producers, kept(opened))
+    expect(opened.fileSystem.peek(path).includes('the only value')).toBe(true)
+  })
+
   it('leaves a batch that is damaged as it is', async () => {
     const opened = await openCompacted()
     fill(opened, 20)

@@ -16,7 +16,6 @@ import type { LogContext } from '../log/log-context.ts'
 import type { LogSegments } from '../log/log-segments.ts'
 import { checkComplete } from '../log/missing-records.ts'
 import { Segment } from '../log/segment.ts'
-import type { CachedRun } from '../log/tail-cache.ts'
 import type { TransactionIndex } from '../log/transaction-index.ts'
 import {
   CompactionFilter,
@@ -99,19 +98,16 @@ export class LogCompaction {
   readonly #context: LogContext
   readonly #segments: LogSegments
   readonly #aborted: TransactionIndex
-  readonly #run: CachedRun
   #readBytes = 0
   #writtenBytes = 0
   #startedMs = 0
-  #cutCount = 0
+  #changeCount = 0
 
   constructor(log: Log) {
-    const { context, segments, aborted, run } = log.batches
     this.#log = log
-    this.#context = context
-    this.#segments = segments
-    this.#aborted = aborted
-    this.#run = run
+    this.#context = log.batches.context
+    this.#segments = log.batches.segments
+    this.#aborted = log.batches.aborted
   }
 
   /** First offset that is not compacted. What was kept of another log of that name may lie outside of this one. */
@@ -125,6 +121,7 @@ export class LogCompaction {
   async candidate(limits: CompactionLimits): Promise<CompactionCandidate | null> {
     // With an incomplete index, an aborted record could replace the committed value of its key.
     if (this.#log.refusal() !== null || this.#aborted.incompleteEnd > this.#log.startOffset) return null
+    if (this.#log.isBeingRepaired) return null
     const { list } = this.#segments
     const dirtyFrom = this.firstDirtyOffset
     const committedEnd = Math.min(this.#log.highWatermark, this.#log.durableEndOffset)
@@ -174,7 +171,7 @@ export class LogCompaction {
     this.#readBytes = 0
     this.#writtenBytes = 0
     this.#startedMs = this.#nowMs()
-    this.#cutCount = this.#log.batches.cutCount
+    this.#changeCount = this.#log.batches.cutCount + this.#log.corruptions.healedCount
     let passes = 0
     let isComplete = false
     try {
@@ -344,7 +341,7 @@ export class LogCompaction {
         deleteDelayMs: this.#log.config.fileDeleteDelayMs,
         before: () => {
           // Readers would get from it what was aborted, and no word of that any more.
-          this.#run.dropUpTo(fresh.endOffset)
+          batches.run.dropUpTo(fresh.endOffset)
           return this.#aborted.merge(fresh.baseOffset, fresh.endOffset, filter.droppedMarkers)
         },
         swapped: () => {
@@ -470,14 +467,15 @@ export class LogCompaction {
   }
 
   #checkStopped(run: CompactionRun): void {
-    if (run.isStopped() || this.#log.refusal() !== null || this.#wasTruncated(run))
-      throw new CompactionStopped()
+    const isStopped = run.isStopped() || this.#log.refusal() !== null || this.#wasTruncated(run)
+    if (isStopped) throw new CompactionStopped()
   }
 
-  /** A log that was truncated or discarded may be filled again with records that this run has not seen. */
+  /** A log that was truncated, discarded or repaired may be filled again with records that this run has not seen. */
   #wasTruncated({ endOffset }: CompactionRun): boolean {
     const { cutCount, isCutting } = this.#log.batches
-    return cutCount !== this.#cutCount || isCutting || endOffset > this.#segments.active.baseOffset
+    if (cutCount + this.#log.corruptions.healedCount !== this.#changeCount) return true
+    return this.#log.isBeingRepaired || isCutting || endOffset > this.#segments.active.baseOffset
   }
 
   #nowMs(): number {

@@ -1,5 +1,12 @@
 import { systemEnvironment } from '../../base/environment.ts'
-import { batchNextOffset } from '../../protocol/record-batch.ts'
+import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'
+import {
+  BATCH_HEADER_BYTES,
+  batchBaseOffset,
+  batchBytes,
+  batchNextOffset,
+  stampBatch,
+} from '../../protocol/record-batch.ts'
 import { makePartitionDirectory } from '../directory/partition-directories.ts'
 import { DirectoryHealth } from '../files/directory-health.ts'
 import { isDeletedName, offsetName, offsetOfName, partitionName } from '../files/file-names.ts'
@@ -8,14 +15,22 @@ import { StorageError } from '../files/storage-error.ts'
 import { Journal } from '../journal/journal.ts'
 import { loadJournal } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
+import { readExactly } from '../log/batch-walk.ts'
 import { emptyBatches } from '../log/empty-batches.ts'
+import { removeSnapshotsBeyond } from '../log/snapshot-files.ts'
+import { withoutTransaction } from '../log/without-transaction.ts'
 import { isRoomFrom, scanSegment, searchBeyond } from '../recovery/log-scan.ts'
 import { inspectionTarget, type PartitionTarget } from './inspection-target.ts'
 import { applyRemedy } from './log-repair.ts'
 import { othersOf } from './only-copy.ts'
+import { type DecidedPart, decideOutcomes } from './transaction-outcomes.ts'
+import { type ScannedTransactions, type TransactionPart, TransactionScan } from './transaction-scan.ts'
 
 const COPY_BYTES = 1048576
 const MENDED_SUFFIX = '.mended.tmp'
+/** The size of a transaction marker. Compaction adds a few bytes when it sets the delete horizon. */
+const MARKER_BYTES_MIN = 78
+const MARKER_BYTES_MAX = 96
 
 /** Offsets from `from` to before `to`, whose records no file of the log has any more. */
 interface LostOffsets {
@@ -40,7 +55,13 @@ interface SegmentPlan {
   readonly dropped: Stretch[]
 }
 
+/** A batch that is taken out of its transaction. */
+interface Rewrite extends Stretch {
+  readonly isCommitted: boolean
+}
+
 interface Found {
+  readonly transactions: ScannedTransactions
   readonly plans: readonly SegmentPlan[]
   readonly endOffset: number
   readonly isMissing: boolean
@@ -58,6 +79,11 @@ class AcceptedLoss {
   readonly endOffset: number
   /** Whether the partition's directory does not exist. `accept` creates it. */
   readonly isMissing: boolean
+  /** The surviving records of transactions whose marker may be lost. */
+  readonly decided: readonly DecidedPart[]
+  /** The records of transactions that are open at the end of the log. */
+  readonly open: readonly TransactionPart[]
+  readonly #hasTransactions: boolean
   readonly group: JournalGroup
   readonly #fileSystem: FileSystem
   /** The data directory around it. */
@@ -70,8 +96,12 @@ class AcceptedLoss {
     directory: string,
     target: PartitionTarget,
     group: JournalGroup,
-    { plans, endOffset, isMissing }: Found,
+    { plans, endOffset, isMissing, transactions }: Found,
+    decided: readonly DecidedPart[],
   ) {
+    this.decided = decided
+    this.open = transactions.open
+    this.#hasTransactions = transactions.hasTransactions || group.txnIndexCrcs.size > 0
     this.isMissing = isMissing
     this.#fileSystem = fileSystem
     this.directory = directory
@@ -103,7 +133,8 @@ class AcceptedLoss {
       before = JSON.stringify(found)
       found = await new Search(fileSystem, target, group).run()
     }
-    return new AcceptedLoss(fileSystem, directory, target, group, found)
+    const decided = await decideOutcomes(fileSystem, target.path, group, found.transactions.interrupted)
+    return new AcceptedLoss(fileSystem, directory, target, group, found, decided)
   }
 
   /** Writes the damaged files anew, durably. A crash on the way leaves a log of which the same is missing. @throws StorageError */
@@ -112,10 +143,52 @@ class AcceptedLoss {
       await makePartitionDirectory(this.#fileSystem, this.#target.path, this.group.topicId)
       await this.#fileSystem.syncDirectory(this.directory)
     }
-    const changed = this.#plans.filter(({ parts }) => parts.some(isLost))
-    if (changed.length === 0) return
+    if (this.lost.length === 0) return
     await this.#allowGaps()
-    for (const plan of changed) await this.#write(plan)
+    // In offset order: a lost range is filled only after the transactions that it interrupts have been rewritten.
+    for (const plan of this.#plans) {
+      const rewrites = this.#rewritesIn(plan)
+      if (rewrites.length > 0 || plan.parts.some(isLost)) await this.#write(plan, rewrites)
+    }
+  }
+
+  /**
+   * Appends an abort marker for each open transaction, in a Raft term that the caller then starts at `endOffset`. Until
+   * then, the markers count as an incomplete write. @throws StorageError
+   */
+  async abortOpenTransactions(term: number, timestamp: number): Promise<void> {
+    const epochs = new Map(this.open.map(({ producerId, producerEpoch }) => [producerId, producerEpoch]))
+    if (epochs.size === 0) return
+    const markers = [...epochs].map(([producerId, producerEpoch], index) => {
+      const fields = { producerId, producerEpoch, timestamp, committed: false, coordinatorEpoch: -1 }
+      const marker = encodeEndTransactionMarker(fields)
+      stampBatch(marker, 0, this.endOffset + index, term)
+      return marker
+    })
+    const { path, parts } = this.#plans.at(-1)!
+    let position = parts.findLast((part): part is Stretch => !isLost(part))?.end ?? 0
+    const file = await this.#fileSystem.open(path, 'update')
+    try {
+      await file.truncate(position)
+      for (const marker of markers) {
+        await writeFully(file, [marker], position)
+        position += marker.length
+      }
+      await file.sync()
+    } finally {
+      await file.close()
+    }
+  }
+
+  #rewritesIn({ baseOffset }: SegmentPlan): Rewrite[] {
+    return this.decided
+      .filter(({ isRewritten }) => isRewritten)
+      .flatMap(({ batches, outcome }) =>
+        batches
+          .filter(({ segment }) => segment === baseOffset)
+          .map(({ start, end }) => ({ start, end, isCommitted: outcome === 'committed' })),
+      )
+      .sort((a, b) => a.start - b.start)
   }
 
   /** The journal says that the log may have batches without records, before it has any. */
@@ -126,11 +199,17 @@ class AcceptedLoss {
       health: new DirectoryHealth(),
       directory: this.directory,
     })
-    await journal.durable(journal.append({ type: 'gaps', ref: this.group.ref }))
+    const { ref, purgedEnd } = this.group
+    const endOffset = this.lost.at(-1)!.to
+    journal.append({ type: 'gaps', ref })
+    // Markers or tombstones may be missing, so a follower must not combine its own records with these (ADR 37).
+    const mayLackDeletions = this.#hasTransactions || this.group.cleanedEnd !== null
+    if (mayLackDeletions && endOffset > purgedEnd) journal.append({ type: 'purged', ref, endOffset })
+    await journal.durable(journal.lastLsn)
     await journal.abandon()
   }
 
-  async #write(plan: SegmentPlan): Promise<void> {
+  async #write(plan: SegmentPlan, rewrites: readonly Rewrite[]): Promise<void> {
     const fileSystem = this.#fileSystem
     const { path: directory } = this.#target
     const old = plan.byteLength === null ? null : await fileSystem.open(plan.path, 'read')
@@ -141,13 +220,23 @@ class AcceptedLoss {
         const kept = `${plan.path.slice(0, -'.log'.length)}.${stretch.start}.torn`
         await this.#writeFile(kept, (file) => copy(old!, stretch, file, 0, true))
       }
+      const removed = rewrites.filter(({ isCommitted }) => !isCommitted)
+      if (removed.length > 0)
+        await this.#writeFile(
+          `${plan.path.slice(0, -'.log'.length)}.${removed[0]!.start}.aborted`,
+          async (file) => {
+            let position = 0
+            for (const batch of removed) position += await copy(old!, batch, file, position, false)
+            return position
+          },
+        )
       await this.#writeFile(fresh, async (file) => {
         for (const part of plan.parts) {
           if (isLost(part)) {
             const batches = emptyBatches(this.group.marks, part.from, part.to)
             await writeFully(file, batches, byteLength)
             byteLength += batches.reduce((sum, batch) => sum + batch.length, 0)
-          } else byteLength += await copy(old!, part, file, byteLength, false)
+          } else byteLength += await copyRewritten(old!, plan.path, part, rewrites, file, byteLength)
         }
         return byteLength
       })
@@ -159,6 +248,9 @@ class AcceptedLoss {
       const index = `${plan.path.slice(0, -'.log'.length)}${suffix}`
       if ((await fileSystem.stat(index)) !== null) await fileSystem.unlink(index)
     }
+    // Without snapshots, startup rebuilds the index of aborted transactions. They are evidence, so they are removed last.
+    if (this.#hasTransactions && plan.parts.includes(this.lost.at(-1)!))
+      await removeSnapshotsBeyond(fileSystem, directory, -1)
     await fileSystem.syncDirectory(directory)
     await fileSystem.rename(fresh, plan.path)
     await fileSystem.syncDirectory(directory)
@@ -241,11 +333,51 @@ async function copy(
   return end - start
 }
 
+/** Copies valid batches and applies the `rewrites` among them. Resolves to the number of bytes written. */
+async function copyRewritten(
+  from: OpenFile,
+  path: string,
+  stretch: Stretch,
+  rewrites: readonly Rewrite[],
+  to: OpenFile,
+  position: number,
+): Promise<number> {
+  let { start } = stretch
+  let at = position
+  for (const rewrite of rewrites) {
+    if (rewrite.start < stretch.start || rewrite.end > stretch.end) continue
+    at += await copy(from, { start, end: rewrite.start }, to, at, false)
+    const batch = withoutTransaction(
+      await readExactly(from, path, rewrite.start, rewrite.end),
+      rewrite.isCommitted,
+    )
+    await writeFully(to, [batch], at)
+    at += batch.length
+    start = rewrite.end
+  }
+  return at - position + (await copy(from, { start, end: stretch.end }, to, at, false))
+}
+
+/** Whether damaged bytes are one batch that covers all the lost offsets, and whose size rules out a transaction marker. */
+async function isDataBatch(
+  file: OpenFile,
+  { start, end }: Stretch,
+  { from, to }: LostOffsets,
+): Promise<boolean> {
+  const header = Buffer.alloc(BATCH_HEADER_BYTES)
+  if ((await file.read(header, start).catch(() => 0)) < header.length) return false
+  const byteLength = end - start
+  if (batchBytes(header, 0) !== byteLength) return false
+  if (batchBaseOffset(header, 0) !== from || batchNextOffset(header, 0) !== to) return false
+  return to - from > 1 || byteLength < MARKER_BYTES_MIN || byteLength > MARKER_BYTES_MAX
+}
+
 /** The search for what is whole of a log, file after file, and for what is not there. */
 class Search {
   readonly #fileSystem: FileSystem
   readonly #target: PartitionTarget
   readonly #group: JournalGroup
+  readonly #transactions = new TransactionScan()
   #nextOffset: number
 
   constructor(fileSystem: FileSystem, target: PartitionTarget, group: JournalGroup) {
@@ -286,11 +418,12 @@ class Search {
       await this.#search(plan, next?.baseOffset ?? null)
       this.#lose(plan, next?.baseOffset ?? claimedEnd)
     }
-    return { plans, endOffset: this.#nextOffset, isMissing }
+    return { plans, endOffset: this.#nextOffset, isMissing, transactions: this.#transactions.finish() }
   }
 
-  #lose({ parts }: SegmentPlan, to: number): void {
+  #lose({ parts }: SegmentPlan, to: number, mayHoldMarkers = true): void {
     if (to <= this.#nextOffset) return
+    if (mayHoldMarkers) this.#transactions.addGap(to)
     parts.push({ from: this.#nextOffset, to })
     this.#nextOffset = to
   }
@@ -300,6 +433,7 @@ class Search {
     const byteLength = plan.byteLength!
     try {
       for (let at = 0; at < byteLength; ) {
+        let batchPosition = at
         const { position, fault } = await scanSegment(file, at, byteLength, {
           expectedOffset: this.#nextOffset,
           allowsGaps: this.#group.hasGaps || this.#group.cleanedEnd !== null,
@@ -308,6 +442,8 @@ class Search {
           rewrites: false,
           accept: (buffer, place) => {
             this.#nextOffset = batchNextOffset(buffer, place)
+            this.#transactions.addBatch(buffer, place, plan.baseOffset, batchPosition)
+            batchPosition += batchBytes(buffer, place)
           },
         })
         if (position > at) plan.parts.push({ start: at, end: position })
@@ -320,7 +456,13 @@ class Search {
         at = beyond.firstPosition ?? byteLength
         if (at > position) plan.dropped.push({ start: position, end: at })
         const resumed = beyond.firstOffset ?? nextBase
-        if (resumed !== null) this.#lose(plan, resumed)
+        if (resumed === null) continue
+        const isData = await isDataBatch(
+          file,
+          { start: position, end: at },
+          { from: this.#nextOffset, to: resumed },
+        )
+        this.#lose(plan, resumed, !isData)
       }
     } finally {
       await file.close()

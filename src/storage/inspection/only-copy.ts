@@ -17,6 +17,8 @@ interface OnlyCopy {
   readonly endOffset: number
   /** The greatest term that the partition is known to have had elsewhere: a copy on a new disk has heard of none. */
   readonly knownTerm?: number
+  /** Appends abort markers in the new term. The lost replicas may have had the markers of the open transactions. */
+  abortOpenTransactions?(term: number): Promise<void>
 }
 
 /** The other voters of a log, before and after a change of them that is under way. */
@@ -66,9 +68,13 @@ export async function goOnAlone(
 ): Promise<void> {
   const health = new DirectoryHealth()
   const journal = await Journal.open({ fileSystem, environment: systemEnvironment, health, directory })
-  for (const { group, endOffset, knownTerm = 0 } of copies) {
+  const termOf = ({ group, knownTerm = 0 }: OnlyCopy): number =>
+    Math.max(group.term, group.marks.last().term, knownTerm) + TERMS_SKIPPED
+  for (const copy of copies) await copy.abortOpenTransactions?.(termOf(copy))
+  for (const copy of copies) {
+    const { group, endOffset } = copy
     const { ref, replicaId } = group
-    const term = Math.max(group.term, group.marks.last().term, knownTerm) + TERMS_SKIPPED
+    const term = termOf(copy)
     const mark = { term, minor: 0, startOffset: endOffset, voters: [replicaId], oldVoters: null }
     journal.append({ type: 'hard-state', ref, term, votedFor: null })
     journal.append({ type: 'mark', ref, mark, dropsEmpty: false })

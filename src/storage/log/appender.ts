@@ -1,9 +1,9 @@
 import { assert } from '../../base/assert.ts'
-import type { Environment, Timer } from '../../base/environment.ts'
-import type { DirectoryHealth } from '../files/directory-health.ts'
-import { type FileSystem, writeFully } from '../files/file-system.ts'
+import type { Timer } from '../../base/environment.ts'
+import { writeFully } from '../files/file-system.ts'
 import { LACK_RETRY_MS } from '../files/lack-retry.ts'
 import { asStorageError, isLack, type Lack, StorageError } from '../files/storage-error.ts'
+import type { AppenderOptions, Entry } from './appender-types.ts'
 import { Flushes } from './flushes.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentFile } from './segment-file.ts'
@@ -16,31 +16,6 @@ const OVERLAP_BYTES_MIN = 65536
 /** The time, and the bytes, after which a sync follows in the cached mode. */
 const CACHED_SYNC_MS = 100
 const CACHED_SYNC_BYTES = 262144
-
-interface Entry {
-  /** null: only the segment is to be made, or it is written. */
-  buffer: Buffer | null
-  readonly segment: Segment
-  readonly position: number
-  readonly endOffset: number
-}
-
-interface AppenderOptions {
-  readonly fileSystem: FileSystem
-  readonly environment: Environment
-  readonly health: DirectoryHealth
-  /** The log's directory, synced when a file was made in it. */
-  readonly directory: string
-  readonly segment: Segment
-  readonly endOffset: number
-  isCached(): boolean
-  /** Whether somebody waits for what is written, before it is durable. */
-  isWrittenAwaited(): boolean
-  /** `from` is complete and synced, `to` comes next: the time for what belongs between them. */
-  onRoll(from: Segment, to: Segment): Promise<void>
-  /** Written or durable end moved, or fullness changed. */
-  onProgress(): void
-}
 
 /**
  * Group commit of one log: what is queued while the disk is busy goes out as one write and, by policy, one sync. The
@@ -230,6 +205,18 @@ export class Appender {
     this.#nameUnsynced = false
   }
 
+  /** Continues in `next`, while paused. The batches that are queued for the current segment move there through `add`. */
+  continueIn(next: Segment, add: (batch: Buffer) => number): void {
+    this.#queue = this.#queue.slice(this.#head).map((entry) => {
+      if (entry.segment !== this.#segment) return entry
+      return { ...entry, segment: next, position: entry.buffer === null ? 0 : add(entry.buffer) }
+    })
+    this.#head = 0
+    this.#segment = next
+    this.#needFile(next.file)
+    this.#writtenPosition = 0
+  }
+
   /** Starts over with an empty segment, while paused: nothing of before counts. */
   startOver(segment: Segment): void {
     this.cut(-1)
@@ -269,8 +256,11 @@ export class Appender {
   /** Starts a write and a sync where there is something for them and none is running. */
   #wake(): void {
     if (this.#file !== null) this.#file.isInUse = !this.#isIdle
-    if (this.#isStopped || this.#lack !== null) return
-    if (!this.#isWriting && this.#head < this.#queue.length && this.#mayWrite()) {
+    // On a full disk, a flush still syncs the batches that were written.
+    const syncsOnly =
+      this.#lack === 'no-space' && this.#flushes.count > 0 && this.#durableEnd < this.#writtenEnd
+    if (this.#isStopped || (this.#lack !== null && !syncsOnly)) return
+    if (!syncsOnly && !this.#isWriting && this.#head < this.#queue.length && this.#mayWrite()) {
       this.#isWriting = true
       void this.#writeGroups()
     }

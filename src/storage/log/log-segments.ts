@@ -70,8 +70,8 @@ export class LogSegments {
     return this.list.reduce((sum, segment) => sum + segment.byteLength, 0)
   }
 
-  /** Puts a new segment, which has no file yet, at the end. */
-  add(baseOffset: number, config: LogConfig): Segment {
+  /** Puts a new segment, which has no file yet, at `index`. Default: at the end. */
+  add(baseOffset: number, config: LogConfig, index = this.list.length): Segment {
     const { fileSystem, openFiles, environment } = this.#context
     const jitterMsMax = Math.min(config.segmentJitterMs, config.segmentMs)
     const segment = new Segment({
@@ -85,7 +85,7 @@ export class LogSegments {
       summaries: this.#summaries,
       preallocatedBytes: config.preallocates ? config.segmentBytesMax : 0,
     })
-    this.list.push(segment)
+    this.list.splice(index, 0, segment)
     return segment
   }
 

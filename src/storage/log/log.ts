@@ -5,6 +5,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import { batchLeaderEpoch } from '../../protocol/record-batch.ts'
 import { StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
+import { releaseActiveSegment } from './active-segment.ts'
 import { walkVerifiedBatches } from './batch-walk.ts'
 import { Corruptions } from './corruptions.ts'
 import { LogBatches } from './log-batches.ts'
@@ -168,6 +169,11 @@ export class Log {
     return this.replica.damage
   }
 
+  /** Whether the log has corrupt ranges that other replicas may replace at any time. */
+  get isBeingRepaired(): boolean {
+    return this.corruptions.count > 0 && this.replica.hasOtherVoters
+  }
+
   /** The refusal with which `append` would be answered now, or null. */
   refusal(): LogRefusal | null {
     if (this.#context.health.failure !== null) return 'failed'
@@ -327,6 +333,7 @@ export class Log {
 
   async #deleteBelow(startOffset: number): Promise<number> {
     const { segments, appender, aborted, snapshots } = this.batches
+    if (!this.batches.isCutting && !this.#isClosed) await releaseActiveSegment(this, startOffset)
     if (this.batches.isCutting || this.#isClosed) return 0
     const count = await segments.deleteBelow(startOffset, appender.segment, this.config)
     aborted.forgetBelow(startOffset)
@@ -345,8 +352,18 @@ export class Log {
   /** The offset at which the log would begin if retention deleted now what it lets go. `times`: it would keep so many times as much. */
   retainedFrom(nowMs: number, times = 1): number {
     const { list } = this.batches.segments
+    const blockedEnd = this.#expiredBlockedEnd(nowMs, times)
+    if (blockedEnd !== null) return blockedEnd
     const count = this.#countExpired(nowMs, this.highWatermark, times)
     return count === 0 ? this.startOffset : (list[count]?.baseOffset ?? this.endOffset)
+  }
+
+  /** If an expired segment has a write that waits for disk space, the end of its committed records. Otherwise null. */
+  #expiredBlockedEnd(nowMs: number, times = 1): number | null {
+    const { lack, segment } = this.batches.appender
+    if (lack !== 'no-space') return null
+    const count = this.#countExpired(nowMs, segment.endOffset, times)
+    return count > this.batches.segments.list.indexOf(segment) ? this.highWatermark : null
   }
 
   #countExpired(nowMs: number, highWatermark: number, times = 1): number {
@@ -361,6 +378,8 @@ export class Log {
   async applyRetention(nowMs: number, neededFrom = Number.POSITIVE_INFINITY): Promise<number> {
     const { segments, isCutting } = this.batches
     if (isCutting || this.refusal() === 'failed' || this.#isClosed || this.damage !== null) return 0
+    const blockedEnd = this.#expiredBlockedEnd(nowMs)
+    if (blockedEnd !== null) return this.advanceStartTo(Math.min(blockedEnd, neededFrom))
     const before = segments.count
     const expired = this.#countExpired(nowMs, Math.min(this.highWatermark, neededFrom))
     if (expired === 0) return this.advanceStartTo(this.startOffset)
