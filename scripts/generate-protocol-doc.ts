@@ -41,6 +41,8 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
   DescribeConfigs: 'The only broker logger is `root`.',
   DescribeLogDirs:
     'Reports one data directory. Usable bytes is 0 while writes are rejected because disk space is low.',
+  Metadata:
+    'A broker that is isolated from its cluster disconnects a client that has polled it for 5 s, so that the client tries another broker. The same applies to FindCoordinator.',
   ElectLeaders:
     'An unclean election never elects a replica that is missing committed records. It returns ELIGIBLE_LEADERS_NOT_AVAILABLE.',
   DescribeQuorum: "Describes Millrace's metadata log. Voters are listed with their client addresses.",

@@ -1,4 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
+import { defaultMetadataRequest } from '../../src/protocol/generated/metadata.ts'
 import { NetworkedCluster, SESSION_MS, type Settings } from '../support/networked-cluster.ts'
 import { TransactionalClient } from '../support/transactional-client.ts'
 
@@ -39,6 +40,35 @@ test('a broker without a link to the controller serves clients, also after a res
   expect((await cluster.done(producer.end(true))).error).toBe('NONE')
   await cluster.eventually(async () => (await producer.state()) === 'CompleteCommit')
 }, 30_000)
+
+test.each([
+  ['controller', 1],
+  ['metadata observer', 4],
+])(
+  'an isolated %s disconnects a client that keeps requesting metadata',
+  async (_, isolated) => {
+    cluster = new NetworkedCluster()
+    await cluster.form('----', [1, 2, 3])
+    const request = { ...defaultMetadataRequest(), topics: [] }
+    const metadataFrom = (id: number) => cluster.done(cluster.clientOf(id).call('Metadata', 12, request))
+    for (const other of [1, 2, 3, 4].filter((id) => id !== isolated)) {
+      cluster.network.cut(`h${isolated}`, `h${other}`)
+      cluster.network.cut(`h${other}`, `h${isolated}`)
+    }
+    await cluster.pass(7000)
+    await metadataFrom(isolated)
+    await metadataFrom(2)
+    await cluster.pass(6000)
+    await metadataFrom(2)
+    await expect(metadataFrom(isolated)).rejects.toThrow('closed')
+    const reconnect = async () =>
+      (await cluster.running.get(isolated)!.broker.connect()).call('Metadata', 12, request)
+    await expect(cluster.done(reconnect())).rejects.toThrow('closed')
+    await cluster.pass(3000)
+    expect((await cluster.done(reconnect())).brokers).toHaveLength(4)
+  },
+  30_000,
+)
 
 test('the cluster survives the loss of the rack whose brokers joined first', async () => {
   cluster = new NetworkedCluster()

@@ -68,7 +68,6 @@ function cut(name: string, { network }: World, ways: readonly Way[], victims: re
     victims,
     // A leader that only its clients cannot reach remains the leader.
     allowsProgress: victims.length > 0 || !ways.flat().includes(CLIENTS),
-    leavesStaleBroker: victims.length > 0 && !ways.flat().includes(CLIENTS),
     begin: async () => {
       for (const [from, to] of ways) network.cut(from, to)
     },
@@ -193,14 +192,18 @@ const OF_CLOCKS: readonly Make[] = [wrongClock, wrongClock, clockAheadAtStart]
 const LINK_CHANCE = 0.4
 const OPERATOR_CHANCE = 0.3
 const SECOND_CHANCE = 0.15
+const ATTEMPTS_MAX = 10_000
 
 /** Faults that happen together: one that meets `victim`, where it meets one broker, and now and then a cut link beside. */
 export function chooseFaults(world: World, victim: number): Fault[] {
   if (world.power !== null) return [cutPower(world, world.power)]
-  for (;;) {
-    const faults = chooseAny(world, victim)
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    // `only` may name a broker or a rack, so later attempts try the other brokers too.
+    const { ids } = world.cluster
+    const faults = chooseAny(world, attempt < ATTEMPTS_MAX / 2 ? victim : ids[attempt % ids.length]!)
     if (faults.some(({ name }) => name.includes(world.only))) return faults
   }
+  throw new Error(`no fault has "${world.only}" in its name`)
 }
 
 function chooseAny(world: World, victim: number): Fault[] {

@@ -40,7 +40,10 @@ export function runInside(): number | null {
   if (way === undefined) return null
   const words = [...way, process.execPath, ...process.argv.slice(1)]
   const env = { ...process.env, [INSIDE]: '1' }
-  return spawnSync('unshare', words, { stdio: 'inherit', env }).status ?? 1
+  // unshare ignores SIGTERM, and a signal to this process must not leave the brokers running.
+  return (
+    spawnSync('setpriv', ['--pdeathsig', 'KILL', 'unshare', ...words], { stdio: 'inherit', env }).status ?? 1
+  )
 }
 
 /** A host for each broker, behind a router on which the clients are. Only for a program that `runInside` has started. */

@@ -56,6 +56,8 @@ export const clockAheadAtStart: Make = ({ cluster, clocks }, victim) => {
   }
 }
 
+const JOURNAL_FILES = /^raft\./
+
 /** The kinds of files in a data directory, by their path in it. */
 const FILE_KINDS: readonly RegExp[] = [
   /^chaos(-table)?-\d+\/\d+\.log$/,
@@ -67,25 +69,39 @@ const FILE_KINDS: readonly RegExp[] = [
   /\/leader-epoch-checkpoint$/,
   /^[a-z-]+-checkpoint$/,
   /^chaos(-table)?-\d+$/,
+  JOURNAL_FILES,
 ]
 
-/** Stops a broker, then deletes, truncates or corrupts one of its files. */
-export const fileDamaged: Make = (world, victim) => ({
-  name: `a file of ${victim} is damaged`,
-  victims: [victim],
-  begin: async () => {
-    // Only one replica of a partition may be damaged at a time.
-    await world.inSync()
-    await world.cluster.stop(victim)
-    await damageFile(world, world.cluster.dataDirectoryOf(victim))
-  },
-  end: async () => {
-    await world.cluster.start(victim)
-    await world.verifyReplicas()
-  },
-})
+/**
+ * Stops a broker, then deletes, truncates or corrupts one of its files. Only a damaged journal may keep the broker from
+ * starting, and the documented remedy for that is a new disk.
+ */
+export const fileDamaged: Make = (world, victim) => {
+  const { cluster } = world
+  let damagedPath = ''
+  return {
+    name: `a file of ${victim} is damaged`,
+    victims: [victim],
+    begin: async () => {
+      // Only one replica of a partition may be damaged at a time.
+      await world.inSync()
+      await cluster.stop(victim)
+      damagedPath = await damageFile(world, cluster.dataDirectoryOf(victim))
+    },
+    end: async () => {
+      await cluster.start(victim).catch(async (error: Error) => {
+        if (!JOURNAL_FILES.test(damagedPath) || !error.message.includes('journal')) throw error
+        world.log(`broker ${victim} rejected its journal; replacing its disk`)
+        await cluster.wipe(victim)
+        await cluster.start(victim)
+      })
+      await world.verifyReplicas()
+    },
+  }
+}
 
-async function damageFile({ random, log }: World, directory: string): Promise<void> {
+/** Returns the path of the damaged file, relative to `directory`. */
+async function damageFile({ random, log }: World, directory: string): Promise<string> {
   const pick = <T>(items: readonly T[]): T => items[Math.floor(random() * items.length)]!
   const paths = (await readdir(directory, { recursive: true })).sort()
   const kinds = FILE_KINDS.map((kind) => paths.filter((path) => kind.test(path)))
@@ -101,4 +117,5 @@ async function damageFile({ random, log }: World, directory: string): Promise<vo
     await writeFile(path, bytes)
   }
   log(`${damage} ${relative(directory, path)}${damage === 'deleted' ? '' : ` at byte ${position}`}`)
+  return relative(directory, path)
 }

@@ -222,9 +222,7 @@ class ChaosRun {
     await sleep(isLasting ? LASTING_FAULT_MS : shortMs)
     if (!isLasting || faults.length > 1 || faults[0]!.allowsProgress !== true) return
     this.#log(`${round}: waiting for progress during the fault`)
-    // kafkajs repeats a metadata request on one broker for as long as that broker knows no leader (see the known issues).
-    const except = faults[0]!.leavesStaleBroker === true ? 'kafkajs' : undefined
-    await Promise.all([this.#load.progress(except), this.#workloads.progress(), this.#systems!.progress()])
+    await Promise.all([this.#load.progress(), this.#workloads.progress(), this.#systems!.progress()])
   }
 
   async #verifyReplicas(): Promise<void> {

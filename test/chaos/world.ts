@@ -32,8 +32,6 @@ export interface Fault {
   readonly isKilledLeader?: boolean
   /** A majority stays connected and clients reach it, so every client must make progress during the fault. */
   readonly allowsProgress?: boolean
-  /** A broker is partitioned from the other brokers, but still responds to clients with stale metadata. */
-  readonly leavesStaleBroker?: boolean
   /** The fault shows nothing unless it outlasts the brokers' timeouts. */
   readonly isLasting?: boolean
   begin(): Promise<void>

@@ -110,9 +110,9 @@ export class ClusterLoad {
       this.#history.record({ kind: 'commit-read', partition, offset, askedAt })
   }
 
-  /** Resolves when every client has got something new done; to the one that was last. `except` names a producer to leave out. */
-  progress(except?: string): Promise<string> {
-    return this.#history.progress(this.#producers.filter(({ name }) => name !== except))
+  /** Resolves when every client has got something new done; to the one that was last. */
+  progress(): Promise<string> {
+    return this.#history.progress(this.#producers)
   }
 
   /** Lets the clients end. */

@@ -9,6 +9,7 @@ import { groupHandlers } from '../api/groups/handlers.ts'
 import type { CoordinatorLocator } from '../api/groups/ports.ts'
 import { securityHandlers } from '../api/security/handlers.ts'
 import { notingChanges } from '../api/security/noted-changes.ts'
+import { StrandedClients } from '../api/stranded-clients.ts'
 import { transactionHandlers } from '../api/transactions/handlers.ts'
 import { guardsOf } from '../authorization/guards-of.ts'
 import type { BrokerHealth } from '../cluster/broker-health.ts'
@@ -55,14 +56,20 @@ export function createBrokerDispatcher(
   const { accounts, rules, delegationTokens: tokens, audit } = services.security
   const authorizer = services.security.authorizerOfApis
   const { image } = metadata
-  const topics = {
-    idOf: (name: string) => image.topics.get(name)?.id ?? null,
-    nameOf: (id: Uuid) => image.topicsById.get(id)?.name ?? null,
-    partitionCountOf: (name: string) => image.topics.get(name)?.partitions.length ?? 0,
-    names: () => image.topics.keys(),
-  }
+  const topics = topicLookup(metadata)
   const createsTopics = () => options.get('auto.create.topics.enable')
   const guards = authorizer === null ? null : guardsOf({ authorizer, environment, topics, createsTopics })
+  const stranded = new StrandedClients(environment, () =>
+    services.quorum.isIsolatedFrom(image.brokers.keys()),
+  )
+  const admin = createAdminHandlers(adminPorts(settings, services, () => dispatcher.served.advertised))
+  const groups = groupHandlers({
+    environment,
+    coordinator,
+    topics,
+    groupLocator: locatorOf(coordinator.host, OFFSETS_TOPIC, options, services),
+    transactionLocator: locatorOf(transactions.host, TRANSACTION_TOPIC, options, services),
+  })
   const dispatcher: Dispatcher = createDispatcher({
     environment,
     logger,
@@ -90,14 +97,10 @@ export function createBrokerDispatcher(
         authorizer: authorizer ?? EVERYTHING,
         environment,
       }),
-      ...createAdminHandlers(adminPorts(settings, services, () => dispatcher.served.advertised)),
-      ...groupHandlers({
-        environment,
-        coordinator,
-        topics,
-        groupLocator: locatorOf(coordinator.host, OFFSETS_TOPIC, options, services),
-        transactionLocator: locatorOf(transactions.host, TRANSACTION_TOPIC, options, services),
-      }),
+      ...admin,
+      ...groups,
+      Metadata: stranded.wrap(admin.Metadata),
+      FindCoordinator: stranded.wrap(groups.FindCoordinator),
       ...transactionHandlers({
         environment,
         transactions,
@@ -109,6 +112,15 @@ export function createBrokerDispatcher(
     },
   })
   return dispatcher
+}
+
+function topicLookup({ image }: MetadataNode) {
+  return {
+    idOf: (name: string) => image.topics.get(name)?.id ?? null,
+    nameOf: (id: Uuid) => image.topicsById.get(id)?.name ?? null,
+    partitionCountOf: (name: string) => image.topics.get(name)?.partitions.length ?? 0,
+    names: () => image.topics.keys(),
+  }
 }
 
 /** The way to the brokers that lead the partitions of a coordinator's topic. */

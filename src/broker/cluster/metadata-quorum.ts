@@ -44,6 +44,16 @@ export class MetadataQuorum {
     this.#timer?.cancel()
   }
 
+  /** Whether this broker is connected to neither the controller nor a majority of `brokers`, the registered node IDs. */
+  isIsolatedFrom(brokers: Iterable<number>): boolean {
+    const peers = this.#peers
+    const { leader, isLeading } = this.#partition.replica.consensus
+    if (peers === null || isLeading || (leader !== null && peers.isConnected(nodeOfReplica(leader))))
+      return false
+    const nodes = [...brokers]
+    return 2 * (1 + nodes.filter((node) => peers.isConnected(node)).length) <= nodes.length
+  }
+
   /** Resolves to the state that the leader tells of; null: none is known, or it does not answer. */
   async describe(): Promise<QuorumState | null> {
     const here = await this.#confirmedState()
