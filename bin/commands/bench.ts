@@ -213,7 +213,9 @@ export function benchCommand(program: Command, wiring: Wiring): void {
     .option('--records <count>', 'number of records to produce', parseCount, 100_000)
     .option('--record-bytes <count>', 'size of each record in bytes', parseCount, 1_024)
     .option('--partitions <count>', 'number of partitions in the temporary topic', parseCount, 1)
-    .addOption(acksOption('acknowledgments to wait for: all in-sync replicas, the leader only, or none'))
+    .addOption(
+      acksOption('acknowledgments to wait for: a majority of the replicas, the leader only, or none'),
+    )
     .addOption(new Option('--compression <codec>', 'compression codec').choices(COMPRESSIONS).default('none'))
     .option(
       '--rate <count>',

@@ -27,6 +27,8 @@ const LOOK_MS = 500
 const STUCK_MS = 5000
 /** The time in which another broker takes over a vote on the metadata, with much to spare. */
 const VOTE_MS_MAX = 30_000
+/** With fewer racks, one of them holds a majority of the replicas. */
+const RACKS_MIN = 3
 
 /** The options of the commands that give a broker less to do, or nothing. */
 interface DutyOptions {
@@ -97,6 +99,17 @@ async function checkDrainable(
     throw new CliError(
       `no other broker can take the replicas of ${partitionNames(stuck)}, so nothing was changed: add a broker first, or lower the replication factor with 'millrace partition move'`,
       EXIT_FAILED,
+    )
+}
+
+/** Warns if the other brokers cover too few racks to survive the loss of one. */
+async function warnAboutRacks(session: Session, id: number): Promise<void> {
+  const { brokers } = await memberOf(session, id)
+  const racksOf = (some: readonly BrokerDescription[]) => new Set(some.flatMap(({ rack }) => rack ?? []))
+  const remaining = racksOf(brokers.filter(({ brokerId }) => brokerId !== id))
+  if (racksOf(brokers).size >= RACKS_MIN && remaining.size < RACKS_MIN)
+    session.io.note(
+      `warning: without broker ${id}, only racks ${[...remaining].join(' and ')} remain, and the loss of one rack can stop the cluster`,
     )
 }
 
@@ -187,6 +200,7 @@ async function brokerDrain(
   const { broker, successors } = await relievable(session, id)
   const { fenced } = broker
   await checkDrainable(session, broker, successors)
+  if (!session.json) await warnAboutRacks(session, id)
   if (options.dryRun === true) return showShare(session, id, fenced)
   await giveDuty(cluster, id, duty)
   if (waitMs !== null)

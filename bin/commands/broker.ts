@@ -7,6 +7,7 @@ import {
   brokersOf,
   describeLogDirectories,
   type LogDirectory,
+  metadataVoters,
   unregisterBroker,
 } from '../../src/client/cluster-admin.ts'
 import { listTopics } from '../../src/client/topic-admin.ts'
@@ -26,6 +27,8 @@ interface BrokerShare extends BrokerDescription {
   /** Replicas that have all that is committed. */
   readonly inSync: number
   readonly state: BrokerDuty | 'active'
+  /** Whether it votes in the metadata quorum; null if the controller did not respond. */
+  readonly voter: boolean | null
 }
 
 /** `broker list`: a line for each broker. */
@@ -111,8 +114,12 @@ function textOf(broker: BrokerShare, directories: readonly LogDirectory[] | null
   return `${lines.join('\n')}\n`
 }
 
-function rolesOf({ controller, fenced, state }: BrokerShare): string {
-  const roles = [controller ? 'controller' : '', fenced ? 'fenced' : '', state === 'active' ? '' : state]
+function rolesOf({ controller, voter, fenced, state }: BrokerShare): string {
+  const roles = [
+    controller ? 'controller' : voter === true ? 'voter' : '',
+    fenced ? 'fenced' : '',
+    state === 'active' ? '' : state,
+  ]
   return roles.filter((role) => role !== '').join(', ')
 }
 
@@ -126,6 +133,7 @@ async function sharesOf({ cluster }: Session): Promise<BrokerShare[]> {
     listTopics(cluster),
     brokerDuties(cluster),
   ])
+  const voters = brokers.some(({ controller }) => controller) ? await votersOrNull(cluster) : null
   const shares = new Map(brokers.map(({ brokerId }) => [brokerId, { leads: 0, replicas: 0, inSync: 0 }]))
   for (const { leaderId, replicas, inSync } of topics.flatMap(({ partitions }) => partitions)) {
     const leader = shares.get(leaderId)
@@ -139,7 +147,19 @@ async function sharesOf({ cluster }: Session): Promise<BrokerShare[]> {
   }
   return brokers.map((broker) => {
     const state = duties.get(broker.brokerId) ?? 'active'
-    return { ...broker, ...shares.get(broker.brokerId)!, state }
+    return {
+      ...broker,
+      ...shares.get(broker.brokerId)!,
+      state,
+      voter: voters?.includes(broker.brokerId) ?? null,
+    }
+  })
+}
+
+function votersOrNull(cluster: Session['cluster']): Promise<readonly number[] | null> {
+  return metadataVoters(cluster).catch((error: unknown) => {
+    if (error instanceof ClientError) return null
+    throw error
   })
 }
 

@@ -41,7 +41,7 @@ it('broker list and broker describe show the part of each broker', async () => {
   expect(listed).toMatchObject([1, 2, 3].map((broker) => ({ broker, replicas: 3, fenced: false })))
   expect(listed.reduce((sum, { leaders }) => sum + leaders, 0)).toBe(3)
   expect((await say('broker describe 2')).out).toMatch(
-    /^broker 2\n {2}address .*\n(?:.*\n)* {2}data .* free\n$/,
+    /^broker 2 \(voter\)\n {2}address .*\n(?:.*\n)* {2}data .* free\n$/,
   )
   expect(await say('broker describe 9')).toMatchObject({ exitCode: 3 })
 })

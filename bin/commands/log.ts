@@ -254,6 +254,13 @@ function leaderless(io: Io, shared: readonly Copy[], lost: readonly number[] | u
     )
   return shared.filter(({ topic, partition, endOffset, group }) => {
     if (lost !== undefined && !lacksMajority(group, lost)) return false
+    const rivals = lost === undefined ? [] : survivorsOf(group, lost, others)
+    if (rivals.length > 0) {
+      io.note(
+        `skipped ${topic} [${partition}]: broker ${rivals.join(' and ')} can also recover it. This replica has term ${group.marks.last().term} and ends at offset ${endOffset}. If no other survivor recovers it by itself, name ${topic}:${partition} on the one with the highest term, then offset`,
+      )
+      return false
+    }
     // Every broker follows the metadata, and without them nothing goes on.
     if (isVoter(group) || topic === METADATA_TOPIC) return true
     io.note(
@@ -261,6 +268,16 @@ function leaderless(io: Io, shared: readonly Copy[], lost: readonly number[] | u
     )
     return false
   })
+}
+
+/** The other surviving brokers that could recover a partition. If two brokers recover it, the cluster has two logs. */
+function survivorsOf(group: Copy['group'], lost: readonly number[], brokers: readonly number[]): number[] {
+  const surviving = (nodes: readonly number[]): number[] => nodes.filter((node) => !lost.includes(node))
+  const voters = surviving(nodesOf(group))
+  // If no metadata voter is left, any broker could take over: all of them replicate the metadata log.
+  return group.topic === METADATA_TOPIC && voters.length === 0 && !isVoter(group)
+    ? surviving(brokers)
+    : voters
 }
 
 /** The brokers that have the other copies. */

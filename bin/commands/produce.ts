@@ -389,7 +389,9 @@ export function produceCommand(program: Command, wiring: Wiring): void {
       'partition for every record (default: by key hash; sticky without a key)',
       parseWhole,
     )
-    .addOption(acksOption('acknowledgments to wait for: all in-sync replicas, the leader only, or none'))
+    .addOption(
+      acksOption('acknowledgments to wait for: a majority of the replicas, the leader only, or none'),
+    )
     .addOption(
       new Option('-z, --compression <codec>', 'compression codec').choices(COMPRESSIONS).default('none'),
     )

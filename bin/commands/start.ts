@@ -189,12 +189,12 @@ export function startCommand(program: Command, wiring: Wiring): void {
     )
     .option(
       '--join <host:port>',
-      'on first start, join the cluster of the broker with this --peer address',
+      'join the cluster of the broker with this --peer address; later starts use it to find brokers that moved',
       parsePeer,
     )
     .option(
       '--peers <host:port,...>',
-      'on first start, form a new cluster from these --peer addresses; give every broker the same list',
+      'on first start, form a new cluster from these --peer addresses; give every broker the same list; later starts use it to find brokers that moved',
       collectPeers,
     )
     .addOption(new Option('--log-level <level>', 'minimum log level').choices(LOG_LEVELS).default('info'))

@@ -54,7 +54,7 @@ export async function unsafeRecover(
   }
   if (isDone && exitCode === EXIT_OK && !json)
     io.note(
-      'unsafe recovery is complete: now restart this broker, then start the lost brokers with empty data directories and their old IDs',
+      'unsafe recovery is complete on this broker: recover any skipped partitions and the other surviving brokers, restart them, then start the lost brokers with empty data directories and their old IDs',
     )
   return exitCode
 }
@@ -80,11 +80,11 @@ export function unsafeRecoverCommand(program: Command, wiring: Wiring): void {
     )
   wiring.details(
     recover,
-    "Use unsafe-recover only when a majority of a partition's replicas is permanently lost. Run it on one " +
+    "Use unsafe-recover only when a majority of a partition's replicas is permanently lost. Run it on every " +
       'surviving broker. Records stored only on the lost brokers are lost, even if they were ' +
       'acknowledged. Never start those brokers with their old data again.',
     'With up to three brokers, --lost-brokers defaults to all other brokers. A replica that was ' +
-      'still catching up is used for recovery only if you name its partition.',
+      'still catching up, or whose partition has another surviving replica, is used for recovery only if you name its partition.',
   )
   wiring.example(
     recover,

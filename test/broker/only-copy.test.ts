@@ -1,7 +1,8 @@
 import { afterEach, expect, test } from 'vitest'
-import { logRepair } from '../../bin/commands/log.ts'
+import { logCheck, logRepair } from '../../bin/commands/log.ts'
 import { unsafeRecover } from '../../bin/commands/unsafe-recover.ts'
 import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
+import { haveOtherCopies } from '../../src/storage/inspection/only-copy.ts'
 import { batchOf, fetchOne, produce } from '../support/data-requests.ts'
 import { FakeIo } from '../support/fake-io.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -76,4 +77,36 @@ test('a partition whose only copy is lost goes on empty, once that is said of it
   expect(io.outText).toContain('recovered from this replica: t [0] up to offset 0, as an empty log\n')
   const back = { ...cluster.members[2]!, client: await broker.connect() }
   await cluster.produce('t', 'after', [back])
+})
+
+test('log check reports a cluster member whose journal is missing', async () => {
+  cluster = await MemoryCluster.start()
+  const { fileSystem } = cluster.members[0]!.broker
+  await cluster.stop()
+  await fileSystem.unlink('/data/raft.journal')
+  const io = new FakeIo()
+  expect(await logCheck(io, false, fileSystem, '/data', {})).toBe(1)
+  expect(io.outText).toContain('the journal (Raft state file) of this cluster member is missing')
+})
+
+test('after a journal rebuild, a single broker reports lost records, and its replica is the only one', async () => {
+  cluster = await MemoryCluster.start({}, 1)
+  await cluster.done(sayTo(cluster.members[0]!.broker.port, 'topic create t --partitions 1'))
+  await cluster.produce('t', 'lost')
+  const { broker, lines } = cluster.members[0]!
+  const { fileSystem } = broker
+  await cluster.done(
+    broker.restartInPlace(async () => {
+      for (const name of await fileSystem.list('/data'))
+        if (name.startsWith('raft.') || name === 'peer-addresses.json')
+          await fileSystem.unlink(`/data/${name}`)
+      const segment = await fileSystem.open('/data/t-0/00000000000000000000.log', 'update')
+      await segment.truncate(0)
+      await segment.close()
+    }),
+  )
+  expect(lines.join()).toContain('an imported log ends before its recovery point')
+  await cluster.done(
+    broker.restartInPlace(async () => expect(await haveOtherCopies(fileSystem, '/data')).toBe(false)),
+  )
 })

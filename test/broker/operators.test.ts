@@ -83,6 +83,36 @@ test('unsafe-recover leaves a partition alone of which most voters are well', as
   expect(io.outText).not.toContain('well [0]')
 })
 
+test('unsafe-recover on every survivor recovers each partition once', async () => {
+  cluster = await MemoryCluster.start({}, 4)
+  for (const [topic, replicas] of Object.entries({ first: '1,2,3', fourth: '2,3,4', both: '1,2,3,4' })) {
+    await done(`topic create ${topic}`)
+    await done(`partition move ${topic}:0 --to ${replicas} --wait 1m`)
+  }
+  expect(jsonOf(await say('broker list --json'))).toMatchObject(
+    [true, true, true, false].map((voter) => ({ voter })),
+  )
+  const [first, , , fourth] = cluster.members
+  await cluster.pass(2000)
+  await cluster.stop()
+  const recovered = async ({ broker }: MemoryCluster['members'][number], names: string[] = []) => {
+    const io = new FakeIo()
+    await unsafeRecover(io, false, broker.fileSystem, '/data', names, true, [2, 3])
+    return [...io.outText.matchAll(/recovered from this replica: (\S+)/g)].map(([, topic]) => topic)
+  }
+  const all = [...(await recovered(first!)), ...(await recovered(fourth!))]
+  expect(all.filter((topic) => !topic!.startsWith('__'))).toEqual(['first', 'fourth'])
+  expect(new Set(all).size).toBe(all.length)
+  expect(await recovered(fourth!, ['both:0'])).toEqual(['both'])
+})
+
+test('draining the only broker of the third rack prints a warning', async () => {
+  cluster = await MemoryCluster.start({ 'broker.rack': 'a' }, 1)
+  for (const rack of 'abc') await cluster.join({ 'broker.rack': rack })
+  expect((await say('broker decommission 4 --dry-run')).notes[0]).toContain('only racks a and b remain')
+  expect((await say('broker decommission 2 --dry-run')).notes.join()).not.toContain('racks')
+})
+
 test('a rebalance gives nothing to a broker whose disk has little room', async () => {
   cluster = await MemoryCluster.start()
   await done('topic create t --partitions 12 --replication-factor 1')

@@ -1,5 +1,5 @@
 import type { Logger } from '../../base/logger.ts'
-import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../base/replica-id.ts'
+import { directoryOfReplica, FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
@@ -114,8 +114,8 @@ async function verifyMetadataLog(directory: DataDirectory): Promise<void> {
 /** The name of the replica of the metadata log here: there is one in each directory. */
 function selfIn(directory: DataDirectory, nodeId: number): ReplicaId {
   const log = directory.get(METADATA_TOPIC, 0)
-  const isOfBefore = log !== undefined && log.replica.id === ''
-  return replicaIdOf(nodeId, isOfBefore ? null : directory.directoryId, FIRST_GENERATION)
+  const isImported = log !== undefined && directoryOfReplica(log.replica.id) === null
+  return replicaIdOf(nodeId, isImported ? null : directory.directoryId, FIRST_GENERATION)
 }
 
 /**

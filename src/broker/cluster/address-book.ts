@@ -1,11 +1,11 @@
 import type { Logger } from '../../base/logger.ts'
+import { ADDRESS_BOOK_NAME } from '../../storage/files/file-names.ts'
 import { type FileSystem, readWhole, replaceFile } from '../../storage/files/file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import { listOf, objectOf } from '../peers/shapes.ts'
 import type { Member } from './joining.ts'
 import { ADDRESS_FIELDS, node } from './metadata-command-shape.ts'
 
-const NAME = 'peer-addresses.json'
 const MEMBERS_MAX = 10_000
 
 const areMembers = listOf(objectOf<Member>({ id: node, ...ADDRESS_FIELDS }), MEMBERS_MAX)
@@ -31,7 +31,7 @@ export class AddressBook {
 
   /** Reads the file. One that is missing or damaged names nobody: the metadata know more. */
   static async open(fileSystem: FileSystem, directory: string, logger: Logger): Promise<AddressBook> {
-    const bytes = await readWhole(fileSystem, `${directory}/${NAME}`)
+    const bytes = await readWhole(fileSystem, `${directory}/${ADDRESS_BOOK_NAME}`)
     return new AddressBook(fileSystem, directory, logger, bytes === null ? [] : membersIn(bytes))
   }
 
@@ -65,7 +65,7 @@ export class AddressBook {
       this.#isChanged = false
       const content = Buffer.from(`${JSON.stringify(this.members, null, 2)}\n`)
       try {
-        await replaceFile(this.#fileSystem, this.#directory, NAME, content)
+        await replaceFile(this.#fileSystem, this.#directory, ADDRESS_BOOK_NAME, content)
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
         this.#logger.warn('failed to save the addresses of other brokers to disk', { reason: error.message })

@@ -24,7 +24,6 @@ export const clusterOptions = {
   'broker.session.timeout.ms': int(
     '9000',
     'Time without a heartbeat after which the controller fences a broker, in milliseconds.',
-    { accepted: KRAFT },
   ),
   'controlled.shutdown.enable': boolean(
     'true',

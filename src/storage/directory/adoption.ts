@@ -14,7 +14,7 @@ import {
 export class Adoption {
   readonly #fileSystem: FileSystem
   readonly #path: string
-  #startOffsets: Promise<ReadonlyMap<string, number>> | null = null
+  readonly #checkpoints = new Map<string, Promise<ReadonlyMap<string, number>>>()
 
   constructor(fileSystem: FileSystem, path: string) {
     this.#fileSystem = fileSystem
@@ -22,20 +22,28 @@ export class Adoption {
   }
 
   /** The log start offset, null where nothing says so. */
-  async startOffsetOf(topic: string, partition: number): Promise<number | null> {
-    this.#startOffsets ??= this.#loadStartOffsets()
-    return (await this.#startOffsets).get(partitionName(topic, partition)) ?? null
+  startOffsetOf(topic: string, partition: number): Promise<number | null> {
+    return this.#offsetIn('log-start-offset-checkpoint', partitionName(topic, partition))
   }
 
-  async #loadStartOffsets(): Promise<ReadonlyMap<string, number>> {
-    const path = `${this.#path}/log-start-offset-checkpoint`
+  /** The offset up to which the log was once fsynced; null if no readable checkpoint has it. */
+  recoveryPointOf(name: string): Promise<number | null> {
+    return this.#offsetIn('recovery-point-offset-checkpoint', name).catch(() => null)
+  }
+
+  async #offsetIn(file: string, name: string): Promise<number | null> {
+    if (!this.#checkpoints.has(file)) this.#checkpoints.set(file, this.#load(`${this.#path}/${file}`))
+    return (await this.#checkpoints.get(file))?.get(name) ?? null
+  }
+
+  async #load(path: string): Promise<ReadonlyMap<string, number>> {
     const bytes = await readWhole(this.#fileSystem, path)
-    const starts = new Map<string, number>()
-    if (bytes === null || bytes.length === 0) return starts
+    const offsets = new Map<string, number>()
+    if (bytes === null || bytes.length === 0) return offsets
     for (const entry of parsed(path, () => parseOffsetCheckpoint(bytes.toString('utf8')))) {
-      starts.set(partitionName(entry.topic, entry.partition), entry.offset)
+      offsets.set(partitionName(entry.topic, entry.partition), entry.offset)
     }
-    return starts
+    return offsets
   }
 
   /** The topic id of a partition's directory, null where it has none. */

@@ -112,6 +112,13 @@ async function openPartition(
     },
   })
   logRecovery(context, opened.log, opened.report)
+  const { endOffset } = opened.log
+  const recoveryPoint = isForeign ? await adoption.recoveryPointOf(name) : null
+  if (recoveryPoint !== null && endOffset < recoveryPoint)
+    context.logger.error(
+      'an imported log ends before its recovery point; the last records are lost, and their offsets will be reused',
+      { topic, partition, endOffset, recoveryPoint },
+    )
   return opened
 }
 

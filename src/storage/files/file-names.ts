@@ -62,3 +62,6 @@ export function parentOf(path: string): string {
   const cut = path.replace(/\/+$/, '').lastIndexOf('/')
   return cut < 0 ? '.' : path.slice(0, Math.max(1, cut))
 }
+
+/** The last known addresses of the other brokers. Only a member of a cluster has this file. */
+export const ADDRESS_BOOK_NAME = 'peer-addresses.json'

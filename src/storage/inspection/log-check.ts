@@ -1,5 +1,5 @@
 import { parseMetaProperties, parseOffsetCheckpoint } from '../directory/checkpoint-files.ts'
-import { isDeletedName, JOURNAL_NAME, partitionName } from '../files/file-names.ts'
+import { ADDRESS_BOOK_NAME, isDeletedName, JOURNAL_NAME, partitionName } from '../files/file-names.ts'
 import { type FileSystem, readWhole } from '../files/file-system.ts'
 import { FormatError } from '../files/format-error.ts'
 import { StorageError } from '../files/storage-error.ts'
@@ -97,11 +97,17 @@ async function readJournal(
   if (directory === null) return null
   const names = await fileSystem.list(directory)
   if (!names.includes(JOURNAL_NAME)) {
-    if (isWholeDirectory)
+    if (names.includes(ADDRESS_BOOK_NAME))
+      findings.add(
+        'damaged',
+        `${directory}/${JOURNAL_NAME}`,
+        'the journal (Raft state file) of this cluster member is missing',
+      )
+    else if (isWholeDirectory)
       findings.add(
         'note',
         directory,
-        'no journal (Raft state file) found: this looks like a Kafka data directory, which the broker will import at its next start',
+        'no journal (Raft state file) found: the broker will import these logs at its next start, as it does for a Kafka data directory',
       )
     return null
   }

@@ -17,8 +17,8 @@ export interface JournalGroup {
   readonly topicId: Uuid
   readonly topic: string
   readonly partition: number
-  /** This copy of the log; '' for one of before replicas had names. */
-  readonly replicaId: ReplicaId
+  /** The ID of this replica; '' for an imported log until the broker has opened it. */
+  replicaId: ReplicaId
   term: number
   votedFor: ReplicaId | null
   readonly marks: Marks
@@ -92,6 +92,7 @@ export type JournalRecord =
     }
   /** The log starts at `startOffset`, and its files are what the journal says. */
   | { readonly type: 'log-start'; readonly ref: number; readonly startOffset: number }
+  | { readonly type: 'replica-id'; readonly ref: number; readonly replicaId: ReplicaId }
   | { readonly type: 'gaps'; readonly ref: number }
   | { readonly type: 'purged'; readonly ref: number; readonly endOffset: number }
   | { readonly type: 'claim'; readonly ref: number; readonly position: LogPosition }
@@ -140,6 +141,7 @@ const TYPES = [
   'segment',
   'txn-index',
   'cleaned',
+  'replica-id',
 ] as const
 
 /** The MessagePack encoder of all bodies, in the journal and in its snapshots. */
@@ -206,6 +208,8 @@ function bodyOf(record: JournalRecord): unknown[] {
       return [record.from, record.claim.term, record.claim.minor, record.claim.offset]
     case 'log-start':
       return [record.startOffset]
+    case 'replica-id':
+      return [record.replicaId]
     case 'purged':
       return [record.endOffset]
     case 'claim':
@@ -295,6 +299,8 @@ function recordOf(type: JournalRecord['type'], ref: number, body: unknown[]): Jo
     }
     case 'log-start':
       return { type, ref, startOffset: numbers[0]! }
+    case 'replica-id':
+      return { type, ref, replicaId: replicaIdOf(body[0]) }
     case 'purged':
       return { type, ref, endOffset: numbers[0]! }
     case 'claim':
@@ -385,6 +391,9 @@ function applyToGroup(groups: Map<number, JournalGroup>, group: JournalGroup, re
       group.isResetting = false
       group.cutOffset = null
       group.marks.trimBelow(record.startOffset)
+      return
+    case 'replica-id':
+      group.replicaId = record.replicaId
       return
     case 'gaps':
       group.hasGaps = true

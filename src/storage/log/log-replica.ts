@@ -56,9 +56,14 @@ export class LogReplica {
     if (damage === null) this.#claim.register()
   }
 
-  /** The name of this copy; '' for one of before replicas had names. */
+  /** The ID of this replica; '' for an imported log until `assignId` is called. */
   get id(): ReplicaId {
     return this.#group.replicaId
+  }
+
+  /** Stores the ID of an imported log, so that offline tools can distinguish this replica from the other voters. */
+  assignId(replicaId: ReplicaId): void {
+    this.#journal.append({ type: 'replica-id', ref: this.#group.ref, replicaId })
   }
 
   /** Whether other replicas decide on the log too. */
