@@ -382,6 +382,8 @@ export class Log {
     if (blockedEnd !== null) return this.advanceStartTo(Math.min(blockedEnd, neededFrom))
     const before = segments.count
     const expired = this.#countExpired(nowMs, Math.min(this.highWatermark, neededFrom))
+    // Waiting for this log's flush on a full disk would block the retention of all other logs.
+    if (this.startOffset > this.durableEndOffset) return 0
     if (expired === 0) return this.advanceStartTo(this.startOffset)
     let startOffset = segments.list[Math.min(expired, before - 1)]!.baseOffset
     if (expired === before) {
