@@ -78,7 +78,9 @@ export class MachinePartition implements MachineLog {
       await this.#replay(each)
     } catch (error) {
       if (isUnreadable(error)) this.#partition.readFailed(error)
-      throw isLack(error) ? new LogLackError(error.message, { cause: error }) : error
+      // Another replica can repair the log while this broker remains its leader.
+      const isRepairable = isUnreadable(error) && this.#partition.log.replica.hasOtherVoters
+      throw isLack(error) || isRepairable ? new LogLackError(error.message, { cause: error }) : error
     }
   }
 
