@@ -40,6 +40,17 @@ test('a partition without its directory returns errors until it is restored, and
   expect(await write('t')).toEqual([0, 2])
 })
 
+test('a broker does not start with the directories of two topics swapped', async () => {
+  const swap = async (): Promise<void> => {
+    await broker.fileSystem.rename(DIRECTORY, '/saved')
+    await broker.fileSystem.rename('/data/u-0', DIRECTORY)
+    await broker.fileSystem.rename('/saved', '/data/u-0')
+  }
+  await expect(broker.restartInPlace(swap)).rejects.toThrow('the directory belongs to topic')
+  await broker.restartInPlace(swap)
+  expect(await write('t')).toEqual([0, 2])
+})
+
 test.each(['/data', DIRECTORY])(
   'log repair %s --accept-loss continues a missing partition at its next offset',
   async (path) => {

@@ -10,7 +10,7 @@ import {
   parsePartitionMetadata,
 } from './checkpoint-files.ts'
 
-/** The facts in Kafka's own small files about logs that the journal does not know. Read only when there is such a log. */
+/** The facts in Kafka's own small files about partition directories, mainly those that the journal does not list. */
 export class Adoption {
   readonly #fileSystem: FileSystem
   readonly #path: string
@@ -52,6 +52,23 @@ export class Adoption {
     const bytes = await readWhole(this.#fileSystem, path)
     if (bytes === null) return null
     return parsed(path, () => parsePartitionMetadata(bytes.toString('utf8')))
+  }
+
+  /**
+   * Rejects a partition directory that was moved here from another of `topics`, because its records would be served under
+   * the wrong name and ACLs. A `partition.metadata` file that is merely damaged is ignored.
+   *
+   * @throws StorageError 'mismatch'
+   */
+  async checkOwner(name: string, topicId: Uuid, topics: ReadonlyMap<Uuid, string>): Promise<void> {
+    const found = await this.topicIdOf(name).catch((error: unknown) => {
+      if (error instanceof StorageError && error.fault === 'corrupt') return null
+      throw error
+    })
+    const owner = found === null || found === topicId ? undefined : topics.get(found)
+    if (owner === undefined) return
+    const message = `the directory belongs to topic ${owner}, according to its partition.metadata file: move it back`
+    throw new StorageError('mismatch', `${this.#path}/${name}`, message)
   }
 
   /** The leader epochs of a partition, as far as its directory says; the batches say the rest. */

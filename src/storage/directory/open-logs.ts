@@ -39,8 +39,10 @@ export async function openLogs(
   await journal.durable(journal.lastLsn)
   for (const name of deleted) await fileSystem.removeDirectory(`${options.path}/${name}`)
   const cleanedEndOf = await loadCleaned(fileSystem, options.path)
+  const topicNames = new Map([...groups.values()].map(({ topicId, topic }) => [topicId, topic]))
   await inParallel([...names, ...recreated, ...offline], new Turn(context.environment), async (name) => {
     const known = groups.get(name) ?? null
+    if (known !== null && topicNames.size > 1) await adoption.checkOwner(name, known.topicId, topicNames)
     // The checkpoint file has no checksum. Only an import uses its offset; an older log is compacted from the start.
     const listed = cleanedEndOf(name)
     const cleanedEnd = known === null ? listed : (known.cleanedEnd ?? (listed === null ? null : 0))
