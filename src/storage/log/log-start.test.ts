@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest'
 import { ReplicaGroup } from '../../../test/support/replica-group.ts'
+import { append, openDirectory, openTestLog } from '../../../test/support/storage.ts'
+import { settled, until } from '../../../test/support/turns.ts'
 import { JOURNAL_NAME } from '../files/file-names.ts'
 
 it('no file goes before the disk has it that the log starts behind it', async () => {
@@ -24,3 +26,42 @@ it('no file goes before the disk has it that the log starts behind it', async ()
   await moved
   expect(log.batches.segments.list[0]!.baseOffset).toBeLessThanOrEqual(5)
 })
+
+const WRITTEN_MS = 1_700_000_000_000
+
+/** A follower that was reset to offset 16, within the batch from 15 to 17, and has no disk space for that batch. */
+async function fullWithinBatch(failing: 'open' | 'write') {
+  const opened = await openTestLog({ config: { retentionMs: 1000 } })
+  const { log, fileSystem } = opened
+  await log.replica.resetTo({ term: 1, minor: 0, startOffset: 0, voters: ['1', '2'], oldVoters: null }, 16)
+  fileSystem.onOperation = ({ kind, path }) => (kind === failing && path.endsWith('.log') ? 'no-space' : null)
+  append(log, { baseOffset: 15, records: 3, timestamp: WRITTEN_MS })
+  await until(() => log.refusal() === 'full')
+  expect([log.startOffset, log.durableEndOffset]).toEqual([16, 15])
+  return opened
+}
+
+it.each([
+  ['retained', 0],
+  ['expired', 5000],
+])('retention does not wait for a log whose first batch cannot be written: %s', async (_name, ageMs) => {
+  const { log } = await fullWithinBatch('write')
+  expect(await Promise.race([log.applyRetention(WRITTEN_MS + ageMs, 16), settled()])).toBe(0)
+})
+
+it.each(['open', 'write'] as const)(
+  'a log that stops before its first batch is stored reopens empty at its start: failed %s',
+  async (failing) => {
+    for (const stop of ['crash', 'kill', 'close'] as const) {
+      const { directory, fileSystem } = await fullWithinBatch(failing)
+      if (stop === 'close') await directory.close()
+      const disk = stop === 'crash' ? fileSystem.crash() : fileSystem.kill()
+      const log = (await openDirectory(disk)).get('t', 0)!
+      expect([log.damage, log.startOffset, log.endOffset]).toEqual([null, 16, 16])
+      append(log, { baseOffset: 15, records: 3 })
+      await log.flushAll()
+      const again = (await openDirectory(disk.crash())).get('t', 0)!
+      expect([again.damage, again.startOffset, again.endOffset]).toEqual([null, 16, 18])
+    }
+  },
+)

@@ -378,12 +378,13 @@ export class Log {
   async applyRetention(nowMs: number, neededFrom = Number.POSITIVE_INFINITY): Promise<number> {
     const { segments, isCutting } = this.batches
     if (isCutting || this.refusal() === 'failed' || this.#isClosed || this.damage !== null) return 0
+    // The log starts within its first batch, which is not stored yet. Waiting for that on a full disk would block the
+    // retention of all other logs.
+    if (this.startOffset > this.durableEndOffset) return 0
     const blockedEnd = this.#expiredBlockedEnd(nowMs)
     if (blockedEnd !== null) return this.advanceStartTo(Math.min(blockedEnd, neededFrom))
     const before = segments.count
     const expired = this.#countExpired(nowMs, Math.min(this.highWatermark, neededFrom))
-    // Waiting for this log's flush on a full disk would block the retention of all other logs.
-    if (this.startOffset > this.durableEndOffset) return 0
     if (expired === 0) return this.advanceStartTo(this.startOffset)
     let startOffset = segments.list[Math.min(expired, before - 1)]!.baseOffset
     if (expired === before) {
