@@ -1,7 +1,9 @@
 import type { Network } from '../../base/network.ts'
 import { nodeNetwork } from '../../base/node-network.ts'
 import { ownHostTowards } from '../../base/own-host.ts'
+import type { Uuid } from '../../base/uuid.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
+import { findMeta } from '../../storage/directory/directory-meta.ts'
 import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../../storage/files/file-names.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
@@ -20,7 +22,7 @@ import type { BrokerOptions } from '../options/broker-options.ts'
 import { formatHostAndPort, hostAndPortOf } from '../options/host-and-port.ts'
 import { isLoopback, isWildcard } from '../options/listeners.ts'
 import type { BrokerSettings, ClientPort, ClockedSettings } from './broker-settings.ts'
-import { countStoredBrokers } from './stored-brokers.ts'
+import { storedBrokers } from './stored-brokers.ts'
 
 /** Finds out which broker of which cluster this is, by what its directory says or the cluster that it joins. */
 export async function identityOf(settings: BrokerSettings): Promise<BrokerIdentity> {
@@ -32,7 +34,34 @@ export async function identityOf(settings: BrokerSettings): Promise<BrokerIdenti
   if (isMember) await checkCluster({ options, environment, network, fileSystem })
   // The default broker starts without this delay. If a claim arrives later, its ClaimReceiver stops it.
   const listensForClaims = hasFixedPeerPort(options) && settings.mayBeAlone !== true
-  return identify({ options, environment, logger, network, fileSystem, isMember, listensForClaims })
+  const identity = await identify({
+    options,
+    environment,
+    logger,
+    network,
+    fileSystem,
+    isMember,
+    listensForClaims,
+  })
+  if (!isMember) return identity
+  return {
+    ...identity,
+    directoryId: await lostDirectoryId(fileSystem, options.dataDirectory, identity.nodeId),
+  }
+}
+
+/**
+ * The directory ID in a single broker's last registration, if both meta.properties and the journal are lost. Under a
+ * new ID, the metadata would treat every local log as a lost replica.
+ */
+async function lostDirectoryId(
+  fileSystem: FileSystem,
+  dataDirectory: string,
+  nodeId: number,
+): Promise<Uuid | undefined> {
+  if ((await fileSystem.stat(`${dataDirectory}/${JOURNAL_NAME}`))?.byteLength) return undefined
+  if ((await findMeta(fileSystem, dataDirectory)) !== null) return undefined
+  return (await storedBrokers(fileSystem, dataDirectory)).get(nodeId)?.directoryId ?? undefined
 }
 
 /** A broker on a randomly chosen port cannot be the replacement of a broker at a known address. */
@@ -105,7 +134,7 @@ async function refuseWithoutJournal(
   ))
     if (!isMember || (await fileSystem.stat(`${dataDirectory}/${name}`))?.byteLength) return
   // The address book may have been lost together with the journal.
-  if (members.length === 0 && (await countStoredBrokers(fileSystem, dataDirectory)) <= 1) return
+  if (members.length === 0 && (await storedBrokers(fileSystem, dataDirectory)).size <= 1) return
   throw new StorageError(
     'corrupt',
     `${dataDirectory}/${JOURNAL_NAME}`,

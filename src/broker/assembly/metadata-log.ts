@@ -1,5 +1,5 @@
 import type { Logger } from '../../base/logger.ts'
-import { directoryOfReplica, FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../base/replica-id.ts'
+import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
@@ -111,11 +111,16 @@ async function verifyMetadataLog(directory: DataDirectory): Promise<void> {
     )
 }
 
-/** The name of the replica of the metadata log here: there is one in each directory. */
+/**
+ * The replica ID of the local metadata log. The controller derives the ID of a non-voter from its directory ID, so an
+ * imported log gets that ID too. Only a log that already uses the node ID alone keeps it.
+ */
 function selfIn(directory: DataDirectory, nodeId: number): ReplicaId {
-  const log = directory.get(METADATA_TOPIC, 0)
-  const isImported = log !== undefined && directoryOfReplica(log.replica.id) === null
-  return replicaIdOf(nodeId, isImported ? null : directory.directoryId, FIRST_GENERATION)
+  const replica = directory.get(METADATA_TOPIC, 0)?.replica
+  const legacyId = replicaIdOf(nodeId, null, FIRST_GENERATION)
+  const isLegacy =
+    replica?.id === '' ? replica.marks.last().voters.includes(legacyId) : replica?.id === legacyId
+  return isLegacy ? legacyId : replicaIdOf(nodeId, directory.directoryId, FIRST_GENERATION)
 }
 
 /**

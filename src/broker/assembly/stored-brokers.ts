@@ -2,18 +2,22 @@ import { visitBatch } from '../../machine/event-batches.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { wholeBatchesIn } from '../../protocol/record-batch-run.ts'
 import { type FileSystem, readWhole } from '../../storage/files/file-system.ts'
+import type { BrokerImage } from '../metadata/broker-image.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import { metadataEventCodec } from '../metadata/metadata-event.ts'
 
 /**
- * Counts the brokers that are registered in the metadata log of a data directory. Reads the segment files directly,
+ * Returns the brokers that are registered in the metadata log of a data directory. Reads the segment files directly,
  * because opening the log without a journal would import it.
  */
-export async function countStoredBrokers(fileSystem: FileSystem, dataDirectory: string): Promise<number> {
-  const brokers = new Set<number>()
+export async function storedBrokers(
+  fileSystem: FileSystem,
+  dataDirectory: string,
+): Promise<ReadonlyMap<number, BrokerImage>> {
+  const brokers = new Map<number, BrokerImage>()
   const visitor = {
     event: (event: ReturnType<typeof metadataEventCodec.decode>) => {
-      if (event?.kind === 'broker-registered') brokers.add(event.broker.id)
+      if (event?.kind === 'broker-registered') brokers.set(event.broker.id, event.broker)
       if (event?.kind === 'broker-unregistered') brokers.delete(event.brokerId)
     },
     eventInTransaction: () => {},
@@ -27,5 +31,5 @@ export async function countStoredBrokers(fileSystem: FileSystem, dataDirectory: 
     for (let at = 0; at < end; at += batchBytes(bytes, at))
       visitBatch(bytes.subarray(at, at + batchBytes(bytes, at)), metadataEventCodec, visitor)
   }
-  return brokers.size
+  return brokers
 }
