@@ -378,8 +378,7 @@ export class Log {
   async applyRetention(nowMs: number, neededFrom = Number.POSITIVE_INFINITY): Promise<number> {
     const { segments, isCutting } = this.batches
     if (isCutting || this.refusal() === 'failed' || this.#isClosed || this.damage !== null) return 0
-    // The log starts within its first batch, which is not stored yet. Waiting for that on a full disk would block the
-    // retention of all other logs.
+    // The log starts within an unstored batch. Waiting for it on a full disk would block the retention of all logs.
     if (this.startOffset > this.durableEndOffset) return 0
     const blockedEnd = this.#expiredBlockedEnd(nowMs)
     if (blockedEnd !== null) return this.advanceStartTo(Math.min(blockedEnd, neededFrom))
