@@ -8,7 +8,7 @@ import {
   lastingPosition,
   type ReplicatedLog,
 } from './replicated-log.ts'
-import { agreementHint, entriesBehind, followOn, walk } from './walk.ts'
+import { agreementHint, entriesBehind, followOn, leadingMarks, walk } from './walk.ts'
 
 /** The time for which a replica follows one leader, or waits for one: how far their logs are the same, and what the leader was told. */
 export class Following {
@@ -83,12 +83,19 @@ export class Following {
     if (!followOn(append.previous, append.entries, this.#term)) return null
     if (this.#log.isCutting || (this.#log.isRefusing && append.entries.length > 0)) {
       this.#hasDropped = true
+      // A new leader must commit its term before it can delete records, which is what frees a full disk.
+      const marks = this.#log.isCutting || !this.#log.acceptsMarks ? [] : leadingMarks(append.entries)
+      if (marks.length > 0) return this.#accept({ ...append, entries: marks }, committed)
       // Later the leader is asked for these, and not for all that it is not known to have in common with this log.
       const { previous } = append
       if (comparePositions(previous, this.#matched) > 0 && contains(this.#log, previous))
         this.#matched = previous
       return null
     }
+    return this.#accept(append, committed)
+  }
+
+  #accept(append: Append, committed: LogPosition): LogChange | Mismatch | null {
     // Up to what is committed both logs are the same.
     const commit = lastingPosition(this.#log, committed)
     const isLate = comparePositions(append.previous, commit) < 0

@@ -17,6 +17,8 @@ export interface ReplicatedLog {
   readonly isCutting: boolean
   /** Whether no batches are taken for now: there is no room, or the disk does not answer. */
   readonly isRefusing: boolean
+  /** Whether the log accepts marks while it rejects batches. */
+  readonly acceptsMarks?: boolean
   /** Whether another replica is to lead: the disk here is not to be relied on. */
   readonly isYielding: boolean
   /** Whether some of what is not committed can't be read, so that nobody can be sent it: another replica is to lead, also one that lacks it. */

@@ -92,7 +92,8 @@ function positionOf({ term, minor, startOffset }: Mark): LogPosition {
   return { term, minor, offset: startOffset }
 }
 
-function leadingMarks(entries: readonly Entry[]): MarkEntry[] {
+/** The marks before the first batch. */
+export function leadingMarks(entries: readonly Entry[]): MarkEntry[] {
   const marks: MarkEntry[] = []
   for (const entry of entries) {
     if (entry.type !== 'mark') break

@@ -126,9 +126,14 @@ export class LogReplica {
 
   /** Whether no batches are taken for now: the disk lacks room or a descriptor, or does not answer. */
   get isRefusing(): boolean {
+    const { isReserveUsed } = this.#batches.context.health
+    return !this.acceptsMarks || (isReserveUsed && !isOwnTopic(this.#group.topic))
+  }
+
+  /** Whether no write is blocked. Marks go to the journal, which may use the reserved disk space. */
+  get acceptsMarks(): boolean {
     const { appender, context } = this.#batches
-    const { isStalled, isReserveUsed } = context.health
-    return appender.lack !== null || isStalled || (isReserveUsed && !isOwnTopic(this.#group.topic))
+    return appender.lack === null && !context.health.isStalled
   }
 
   /** Whether another replica is to lead: the directory has failed, or its owner has said so. */
