@@ -1,5 +1,5 @@
-import { expect, it } from 'vitest'
-import { ReplicaGroup } from '../../../test/support/replica-group.ts'
+import { expect, it, vi } from 'vitest'
+import { ReplicaGroup, type TestReplica } from '../../../test/support/replica-group.ts'
 import { nextTurn, until } from '../../../test/support/turns.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
@@ -58,3 +58,43 @@ it('readers of committed records get none of a replica that is being cut, and no
   const read = await partition.read(0, 1_000_000, 'committed', true)
   expect(read).toMatchObject({ errorCode: 0, endOffset: 2, abortedTransactions: [{ producerId: 7 }] })
 })
+
+it.each(['shutdown', 'checkpoint'])(
+  'a %s during a truncation does not keep a truncated marker',
+  async (event) => {
+    const group = await ReplicaGroup.open(['1', '2', '3'])
+    const [first, second] = group.replicas as [TestReplica, TestReplica]
+    const { log } = first.partition!
+    const marker = { producerId: 7, producerEpoch: 0, coordinatorEpoch: 0, transactionVersion: 1 }
+    const abort = () => markerBatch({ ...marker, isCommit: false }, timestamp)
+    await group.elect(first)
+    first.partition!.appendOwn(transactional(7))
+    await group.settle()
+    first.partition!.appendOwn(abort())
+    await group.electWithout(second, first)
+    const { snapshots, segments } = log.batches
+    snapshots.bytesSince = Number.POSITIVE_INFINITY
+    let interrupt = () => first.directory.close()
+    if (event === 'checkpoint') {
+      let resume = () => {}
+      const paused = new Promise<void>((resolve) => (resume = resolve))
+      vi.spyOn(segments.active, 'persistIndexes').mockReturnValueOnce(paused)
+      const checkpoint = log.checkpoint()!
+      interrupt = () => {
+        resume()
+        return checkpoint
+      }
+    }
+    vi.spyOn(snapshots, 'removeBeyond').mockImplementationOnce(interrupt)
+    const { consensus } = second.partition!.replica
+    consensus.unanswered('1')
+    await group.settle()
+    group.stop(first, false)
+    await group.start(first)
+    second.partition!.appendOwn(abort())
+    consensus.unanswered('1')
+    await group.settle()
+    expect(first.partition!.log.endOffset).toBe(2)
+    expect(first.partition!.log.abortedBetween(0, 2)).toMatchObject([{ producerId: 7, firstOffset: 0 }])
+  },
+)

@@ -268,9 +268,11 @@ export class LogBatches {
    * acknowledged: it is dropped, with what was derived from it.
    */
   async complete(): Promise<void> {
+    // During a truncation, the producer state either includes the removed batches or is only partly restored.
+    const isStateCurrent = !this.#isCutting
     if (await this.appender.flushed()) {
       // Where little was appended since the last one, the next start goes through that.
-      if (this.snapshots.isDueAtClose) this.snapshots.take(this.#endOffset)
+      if (isStateCurrent && this.snapshots.isDueAtClose) this.snapshots.take(this.#endOffset)
       await this.segments.active.seal(false)
     } else await this.#dropQueued()
     await this.snapshots.writeTaken(this.#endOffset)

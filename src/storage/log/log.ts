@@ -434,7 +434,8 @@ export class Log {
   async #checkpoint(): Promise<void> {
     const { segments, snapshots, appender } = this.batches
     await segments.active.persistIndexes()
-    if (!snapshots.isDue || this.#isClosed) return
+    // A truncation may have begun meanwhile. Then the producer state does not match the end of the log.
+    if (!snapshots.isDue || this.refusal() !== null || this.batches.isCutting) return
     const offset = this.endOffset
     snapshots.take(offset)
     if (!(await appender.flushed()) || this.endOffset < offset) return
