@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { keptLog } from '../../../test/support/kept-log.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import { silentLogger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { batchProducerEpoch } from '../../protocol/record-batch.ts'
 import { decodeRecords } from '../../protocol/records.ts'
@@ -29,10 +29,11 @@ function rig(
       onTold(what, outbox)
       return takes(what)
     }
+  const { logger, lines } = keptLog('warn')
   const sender = new Sender({
     outbox,
     environment,
-    logger: silentLogger,
+    logger,
     batchBytesMax: 1_000,
     targets: {
       newProducerId: async () => 7,
@@ -50,7 +51,7 @@ function rig(
     },
   })
   sender.committed({ target: TARGET, lastSequence: 1 })
-  return { environment, sent, told }
+  return { environment, sent, told, lines }
 }
 
 async function pass(environment: ManualEnvironment, ms = RETRIES_MS): Promise<void> {
@@ -116,4 +117,10 @@ test('a target that has forgotten the machine hears nothing of a new epoch befor
   isCommitted = true
   await pass(environment)
   expect(sent).toEqual(['ab in epoch 0', 'ab in epoch 1'])
+})
+
+test('a target without producer state, such as a new replica, is not reported to have lost records', async () => {
+  const { environment, lines } = rig(() => true, [{ kind: 'out-of-order', lastSequence: null }])
+  await pass(environment)
+  expect(lines).toEqual([expect.stringContaining('has no producer state')])
 })

@@ -201,13 +201,17 @@ export class Sender {
     const { target } = lane
     const there = wireSequence === null ? null : this.#outbox.sequenceOf(target, wireSequence, lane.answered)
     if (there !== null && there >= lane.answered) return this.#answered(lane, there)
-    this.#logger.error(
-      'a partition lost records that a built-in service (such as the scheduler) had written; resending them may create duplicates',
-      {
-        topicId: uuidToString(target.topicId),
-        partition: target.partition,
-      },
-    )
+    const fields = { topicId: uuidToString(target.topicId), partition: target.partition }
+    if (wireSequence === null)
+      this.#logger.warn(
+        'a partition has no producer state for a built-in service (such as the scheduler), which is expected on a replica created after its earlier records were deleted; unacknowledged records may be written twice',
+        fields,
+      )
+    else
+      this.#logger.error(
+        'a partition lost records that a built-in service (such as the scheduler) had written; resending them may create duplicates',
+        fields,
+      )
     lane.isForgotten = true
     return true
   }
