@@ -434,7 +434,6 @@ export class Log {
   async #checkpoint(): Promise<void> {
     const { segments, snapshots, appender } = this.batches
     await segments.active.persistIndexes()
-    // A truncation may have begun meanwhile. Then the producer state does not match the end of the log.
     if (!snapshots.isDue || this.refusal() !== null || this.batches.isCutting) return
     const offset = this.endOffset
     snapshots.take(offset)
