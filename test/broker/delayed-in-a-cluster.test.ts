@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { delayed } from '../../src/extensions/delayed/system.ts'
+import { BATCH_HEADER_BYTES } from '../../src/protocol/record-batch.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import { produce } from '../support/data-requests.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -39,5 +40,26 @@ it('what waits is delivered once, whichever brokers lead it by then', async () =
   while ((await delivered()).length < 2) await cluster.pass(50)
   await cluster.pass(2_000)
   expect(await delivered()).toEqual(['soon', 'later'])
+  await cluster.stop()
+})
+
+it('a delayed record that is corrupt on the leader is delivered intact', async () => {
+  const cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 3, [delayed])
+  await cluster.createTopic('orders')
+  await cluster.createTopic('orders.delay', { 'delayed.target': 'orders' })
+  const leader = await cluster.leaderOf('orders.delay')
+  // Large enough to be read from the file and not from the tail cache.
+  const value = Buffer.alloc(100_000, 'x')
+  const headers = [{ key: 'deliver-after', value: Buffer.from('3s') }]
+  const records = [{ timestamp: cluster.environment.wallMs(), key: null, value, headers }]
+  await cluster.done(produce(leader.client, 'orders.delay', encodeBatch({ records })))
+  await cluster.pass(2_000)
+  const path = '/data/orders.delay-0/00000000000000000000.log'
+  const { fileSystem } = leader.broker
+  fileSystem.poke(path, BATCH_HEADER_BYTES, Buffer.from([fileSystem.peek(path)[BATCH_HEADER_BYTES]! ^ 0x10]))
+  await cluster.pass(4_000)
+  const { client } = await cluster.leaderOf('orders')
+  const delivered = await cluster.done(recordsOf(client, 'orders'))
+  expect(delivered.map((record) => value.equals(record.value!))).toEqual([true])
   await cluster.stop()
 })

@@ -2,7 +2,7 @@ import { gzipSync } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { hurriedEnvironment } from '../../../test/support/hurried.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import { BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts'
+import { BATCH_HEADER_BYTES, sealBatch } from '../../protocol/record-batch.ts'
 import { encodeBatch, readRecord } from '../../protocol/records.ts'
 import { withBody } from '../../protocol/records-body.ts'
 import { BatchThreads } from './batch-threads.ts'
@@ -70,6 +70,7 @@ describe('a large batch of which compaction has left a part', () => {
     const body = plain.subarray(BATCH_HEADER_BYTES)
     const left = withBody(plain, 0, gzipSync(body.subarray(body.length / 101)), 'gzip')
     left.writeInt32BE(100, BATCH_HEADER_BYTES - 4)
+    sealBatch(left, 0)
     const { source, threads } = sourceOf(left)
     const { offsets } = await read(source, 0)
     expect(offsets).toEqual(Array.from({ length: 100 }, (_, index) => index + 1))

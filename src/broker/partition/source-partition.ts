@@ -18,8 +18,10 @@ import {
   batchIsCompressed,
   batchNextOffset,
 } from '../../protocol/record-batch.ts'
+import { wholeBatchesIn } from '../../protocol/record-batch-run.ts'
 import { RecordCursor } from '../../protocol/records.ts'
 import { STORED_DEMANDS } from '../../protocol/records-check.ts'
+import { StorageError } from '../../storage/files/storage-error.ts'
 import type { BatchThreads } from './batch-threads.ts'
 import type { Partition } from './partition.ts'
 
@@ -116,6 +118,7 @@ export class SourcePartition implements SourceLog {
     const read = await this.#partition.read(offset, Math.min(bytesMax, READ_BYTES), 'committed', true)
     if (read.errorCode !== 0) throw new Error(errorName(read.errorCode))
     const bytes = await bytesOf(read.source)
+    this.#verify(bytes, offset, read.endOffset)
     const aborted = new AbortedFilter(read.abortedTransactions)
     return {
       bytes,
@@ -126,6 +129,17 @@ export class SourcePartition implements SourceLog {
       nextOffset: offset,
       batchEndOffset: offset,
     }
+  }
+
+  /**
+   * Reports corrupt batches for repair, and throws. No client checks these CRCs: a service would skip the records, or
+   * write them to another topic with a new CRC.
+   */
+  #verify(bytes: Buffer, from: number, to: number): void {
+    if (wholeBatchesIn(bytes, 0, bytes.length, { from, to, epoch: null }).position === bytes.length) return
+    const path = this.#partition.log.pathOf(Math.max(from, to - 1))
+    const error = new StorageError('corrupt', path, `records between offsets ${from} and ${to} are corrupt`)
+    throw new Error(errorName(this.#partition.readFailed(error)))
   }
 
   /** The records of the next batch that counts; null: there is none. */
