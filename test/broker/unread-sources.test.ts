@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { CoordinatorPartitions } from '../../src/broker/assembly/coordinator-partitions.ts'
 import { counters } from '../../src/extensions/counters/system.ts'
 import { delayed } from '../../src/extensions/delayed/system.ts'
 import { SystemHost } from '../../src/machine/system/system-host.ts'
@@ -22,13 +23,13 @@ async function pass(ms: number): Promise<void> {
   for (let passedMs = 0; passedMs < ms; passedMs += 200) await rig.pass(200)
 }
 
-async function alter(changes: Readonly<Record<string, string | null>>): Promise<void> {
+async function alter(changes: Readonly<Record<string, string | null>>, client = rig.client): Promise<void> {
   const configs = Object.entries(changes).map(([name, value]) => ({
     ...{ name, value },
     configOperation: value === null ? 1 : 0,
   }))
   const request = { resources: [{ resourceType: 2, resourceName: 'source', configs }], validateOnly: false }
-  const { responses } = await rig.done(rig.client.call('IncrementalAlterConfigs', 1, request))
+  const { responses } = await rig.done(client.call('IncrementalAlterConfigs', 1, request))
   expect(responses[0]!.errorCode).toBe(0)
 }
 
@@ -68,4 +69,26 @@ describe.each(['retention', 'compaction'] as const)('%s waits for a service to r
     expect(await processed()).toBe(COUNT)
     expect((await rig.valuesOf('source')).length).toBeLessThan(COUNT)
   })
+})
+
+it('a slow duplicate of a config removal does not make a drained topic a source again', async () => {
+  rig = await WaitingRoomRig.start(SETTINGS)
+  await rig.done(rig.broker.createTopic(rig.client, 'source', { 'delayed.target': 'target' }))
+  await pass(400)
+  let resume = () => {}
+  const resumed = new Promise<boolean>((resolve) => {
+    resume = () => resolve(true)
+  })
+  const ensure = vi.spyOn(CoordinatorPartitions.prototype, 'ensure').mockReturnValueOnce(resumed)
+  const duplicate = alter({ 'delayed.target': null }, await rig.broker.connect())
+  while (ensure.mock.calls.length === 0) await rig.settle()
+  await alter({ 'delayed.target': null })
+  await pass(400)
+  resume()
+  await duplicate
+
+  await rig.write('source', [{ value: Buffer.from('ordinary') }])
+  await rig.restart()
+  await pass(3_000)
+  expect(await deadLettered()).toBe(0)
 })

@@ -1,8 +1,8 @@
 import type { Environment } from '../../base/environment.ts'
+import type { Uuid } from '../../base/uuid.ts'
 import type { InternalTopic } from '../../machine/internal-topic.ts'
 import type { OpenSystem, SystemSources } from '../../machine/system/system.ts'
 import type { ConfigAlteration } from '../metadata/metadata-command.ts'
-import type { TopicImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { SOURCE_CONFIG_NAMES, sourceConfigOf } from '../options/topic-config.ts'
 
@@ -51,8 +51,33 @@ export class SourceRemovals {
       for (const service of this.#services) {
         const isRemoved =
           service.sources.reads(topic.name, before) && !service.sources.reads(topic.name, after)
-        if (isRemoved && !(await this.#retry(endMs, () => register(service, topic)))) return false
+        if (isRemoved && !(await this.#retry(endMs, () => this.#register(service, topic.id)))) return false
       }
+    }
+    return true
+  }
+
+  /**
+   * Stores an unbounded limit for each partition that lacks one. Does nothing if a concurrent request has removed the
+   * config: the leader may have drained the partitions by now, and would never clear a new limit.
+   */
+  async #register({ system, topic, sources }: SourceService, topicId: Uuid): Promise<boolean> {
+    if (!(await topic.ensure())) return false
+    const registered = new Set<number>()
+    for (const { source, untilOffset } of (await system.storedLimits()) ?? [])
+      if (source.topicId === topicId && untilOffset === Number.POSITIVE_INFINITY)
+        registered.add(source.partition)
+    if (!(await this.#metadata.barrier.pass())) return false
+    const current = this.#metadata.image.topicsById.get(topicId)
+    if (current === undefined || !sources.reads(current.name, sourceConfigOf(current.configs))) return true
+    const missing = current.partitions.filter(({ index }) => !registered.has(index))
+    for (let from = 0; from < missing.length; from += STORED_AT_ONCE) {
+      const stored = missing
+        .slice(from, from + STORED_AT_ONCE)
+        .map(({ index }) =>
+          system.storeLimit({ source: { topicId, partition: index }, untilOffset: Number.POSITIVE_INFINITY }),
+        )
+      if ((await Promise.all(stored)).includes(false)) return false
     }
     return true
   }
@@ -80,18 +105,4 @@ function altered(
     if (operation === 'delete' || value === null) after.delete(name)
     else if (operation === 'set') after.set(name, value)
   return after
-}
-
-async function register({ system, topic }: SourceService, { id, partitions }: TopicImage): Promise<boolean> {
-  if (!(await topic.ensure())) return false
-  for (let from = 0; from < partitions.length; from += STORED_AT_ONCE) {
-    const stored = partitions.slice(from, from + STORED_AT_ONCE).map(({ index }) =>
-      system.storeLimit({
-        source: { topicId: id, partition: index },
-        untilOffset: Number.POSITIVE_INFINITY,
-      }),
-    )
-    if ((await Promise.all(stored)).includes(false)) return false
-  }
-  return true
 }
