@@ -92,3 +92,15 @@ it('a slow duplicate of a config removal does not make a drained topic a source 
   await pass(3_000)
   expect(await deadLettered()).toBe(0)
 })
+
+it('a lower retention.ms frees an ordinary topic after the delayed records service has become unavailable', async () => {
+  rig = await WaitingRoomRig.start(SETTINGS)
+  await rig.done(rig.broker.createTopic(rig.client, 'waiting', { 'delayed.target': 'target' }))
+  await rig.done(rig.broker.createTopic(rig.client, 'source', {}))
+  await rig.write('source', [{ value: Buffer.from('old') }])
+  await pass(600)
+  vi.spyOn(SystemHost.prototype, 'isDrained').mockResolvedValue(null)
+  await alter(CLEANUPS.retention)
+  await pass(600)
+  expect(await rig.valuesOf('source')).toEqual([])
+})

@@ -21,7 +21,7 @@ function rig(answers: (number | null)[]) {
     },
   }
   const sources = {
-    reads: () => false,
+    reads: (_topic: string, config: object) => 'delayedTarget' in config,
     startsAt: 'earliest',
     ownerOf: () => 'a',
     beginDigest: null!,
@@ -42,6 +42,10 @@ function rig(answers: (number | null)[]) {
     partition,
     log,
     readers,
+    configure: (config: object) => {
+      partition.config = config
+      needed.configChanged(partition as unknown as Partition)
+    },
     from: () => needed.from(partition as unknown as Partition),
     compactedTo: () => needed.compactedTo(partition as unknown as Partition),
   }
@@ -70,9 +74,9 @@ it('a system that can not answer holds up the retention of topics that it does n
 })
 
 it('a system is asked when there is something to delete, however late that is', async () => {
-  const { environment, log, from } = rig([7])
+  const { environment, log, from } = rig([null, 7])
   log.wantedStart = 0
-  expect(from()).toBeNull()
+  expect(await from()).toBe(0)
   environment.advance(2 * HOUR_MS)
   log.wantedStart = 9
   expect(await from()).toBe(7)
@@ -99,4 +103,15 @@ it('what came before a system was told to read no more is needed until it has be
   readers.areBehind = false
   expect(await from()).toBe(7)
   expect(asked).toMatchObject([{ isFormer: false }, { isFormer: true }])
+})
+
+it.each(['after', 'during'])('a config that is set and removed %s a query is not missed', async (when) => {
+  const { configure, from } = rig([Number.POSITIVE_INFINITY, 7])
+  const first = from()
+  if (when === 'after') await first
+  configure({ delayedTarget: 'target' })
+  configure({})
+  await first
+  configure({})
+  expect(await from()).toBe(7)
 })

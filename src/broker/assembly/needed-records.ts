@@ -54,8 +54,15 @@ export class NeededRecords {
     const wantedStart = config.isCompacted
       ? replica.lastStableOffset
       : log.retainedFrom(this.#environment.wallMs())
-    if (isFormer && (wantedStart === log.startOffset || this.#isFree(partition))) return null
+    if (isFormer && wantedStart === log.startOffset) return this.#askEarly(partition)
+    if (isFormer && this.#isFree(partition)) return null
     return replica.isLed ? this.#ask(partition, wantedStart, isFormer) : Promise.resolve(0)
+  }
+
+  /** Queries the service before retention has anything to delete. By then, a full disk may have made it unavailable. */
+  #askEarly(partition: Partition): Promise<number> | null {
+    const isKnown = this.#freedoms.get(partition)?.config === partition.config
+    return isKnown || !partition.replica.isLed ? null : this.#ask(partition, partition.log.startOffset, true)
   }
 
   /** Uses only the leader's own knowledge, so that retention can free a full disk on which the service is unavailable. */
@@ -67,6 +74,17 @@ export class NeededRecords {
   /** Forgets which partitions the service does not need. Call this if changes of topic configs may have been missed. */
   reset(): void {
     this.#freedoms = new WeakMap()
+  }
+
+  /**
+   * Must be called after every change of a partition's topic config. A partition that the service did not need stays
+   * that way unless it has become a source, so lowering `retention.ms` frees a full disk without the service.
+   */
+  configChanged(partition: Partition): void {
+    const { topic, config } = partition
+    if (this.#freedoms.get(partition)?.fromMs === 0 && !this.#sources.reads(topic, config))
+      this.#freedoms.set(partition, { config, fromMs: 0 })
+    else this.#freedoms.delete(partition)
   }
 
   /** The same as `from`, but for compaction, which also runs on followers. */
@@ -107,6 +125,7 @@ export class NeededRecords {
     const machine = owner === null ? null : this.#system.partitionOf(owner)
     const silentUntilMs = this.#silentUntilMs.get(machine) ?? 0
     if (isFormer && this.#environment.monotonicMs() < silentUntilMs) return 0
+    const freedoms = this.#freedoms
     const neededFrom = await this.#query(owner, start)
     if (neededFrom === null) {
       this.#silentUntilMs.set(machine, this.#environment.monotonicMs() + UNASKED_MS)
@@ -114,7 +133,8 @@ export class NeededRecords {
     }
     // What nobody reads brings nothing new. What it has is kept for as long as the machine may be silent.
     const fromMs = neededFrom === Number.POSITIVE_INFINITY ? 0 : Number.POSITIVE_INFINITY
-    if (isFormer) this.#freedoms.set(partition, { config, fromMs })
+    // The result is not kept if the config may have changed during the query.
+    if (isFormer && partition.config === config) freedoms.set(partition, { config, fromMs })
     return neededFrom
   }
 

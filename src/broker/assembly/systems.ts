@@ -66,9 +66,14 @@ export class Systems {
     const ends = new SourceEnds(hosting)
     const pages = new SourcePages(hosting)
     const lookups = new RecordsAgain(hosting)
-    const { metadata } = hosting
+    const { metadata, registry } = hosting
     metadata.subscribe((change) => {
       if (change.kind === 'snapshot-loaded') for (const needed of opened.#needed) needed.reset()
+      if (change.kind === 'topic-configs-changed')
+        for (const { index } of change.topic.partitions) {
+          const partition = registry.getById(change.topic.id, index)
+          if (partition !== undefined) for (const needed of opened.#needed) needed.configChanged(partition)
+        }
       if (change.kind !== 'topic-deleted') return
       for (const host of opened.hosts.values()) host.topicDeleted(change.topic.id)
     })
