@@ -115,3 +115,11 @@ it.each(['after', 'during'])('a config that is set and removed %s a query is not
   configure({})
   expect(await from()).toBe(7)
 })
+
+it('a failed early query does not delay retention', async () => {
+  const { log, from } = rig([null, Number.POSITIVE_INFINITY])
+  log.wantedStart = 0
+  await from()
+  log.wantedStart = 9
+  expect(await from()).toBe(Number.POSITIVE_INFINITY)
+})

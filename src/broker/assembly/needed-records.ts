@@ -32,6 +32,8 @@ export class NeededRecords {
   #freedoms = new WeakMap<Partition, Freedom>()
   /** Until when a machine is not asked that could not answer; monotonic. */
   readonly #silentUntilMs = new Map<number | null, number>()
+  /** The same for `#askEarly`, whose failures must not delay retention. */
+  readonly #earlySilentUntilMs = new Map<number | null, number>()
 
   constructor(system: AskedSystem, sources: SystemSources, readers: Readers, environment: Environment) {
     this.#system = system
@@ -62,7 +64,8 @@ export class NeededRecords {
   /** Queries the service before retention has anything to delete. By then, a full disk may have made it unavailable. */
   #askEarly(partition: Partition): Promise<number> | null {
     const isKnown = this.#freedoms.get(partition)?.config === partition.config
-    return isKnown || !partition.replica.isLed ? null : this.#ask(partition, partition.log.startOffset, true)
+    if (isKnown || !partition.replica.isLed) return null
+    return this.#ask(partition, partition.log.startOffset, true, this.#earlySilentUntilMs)
   }
 
   /** Uses only the leader's own knowledge, so that retention can free a full disk on which the service is unavailable. */
@@ -117,18 +120,23 @@ export class NeededRecords {
     return false
   }
 
-  async #ask(partition: Partition, wantedStart: number, isFormer: boolean): Promise<number> {
+  async #ask(
+    partition: Partition,
+    wantedStart: number,
+    isFormer: boolean,
+    backoffs = this.#silentUntilMs,
+  ): Promise<number> {
     const { topic, topicId, index, config, log } = partition
     const source = { topicId, partition: index }
     const start = { source, startOffset: log.startOffset, wantedStart, isFormer }
     const owner = this.#sources.ownerOf?.(source, topic) ?? null
     const machine = owner === null ? null : this.#system.partitionOf(owner)
-    const silentUntilMs = this.#silentUntilMs.get(machine) ?? 0
+    const silentUntilMs = backoffs.get(machine) ?? 0
     if (isFormer && this.#environment.monotonicMs() < silentUntilMs) return 0
     const freedoms = this.#freedoms
     const neededFrom = await this.#query(owner, start)
     if (neededFrom === null) {
-      this.#silentUntilMs.set(machine, this.#environment.monotonicMs() + UNASKED_MS)
+      backoffs.set(machine, this.#environment.monotonicMs() + UNASKED_MS)
       return 0
     }
     // What nobody reads brings nothing new. What it has is kept for as long as the machine may be silent.
