@@ -128,6 +128,8 @@ class Living {
     else if (step.kind === 'delete') await this.#delete()
     else if (step.kind === 'retention') await this.#retention()
     else environment.advance(20)
+    // A truncation that could not read the log leaves it damaged. A broker would not write to it either.
+    if (this.#log.damage !== null) throw this.#log.damage
   }
 
   #wait<T>(promise: Promise<T>): Promise<T> {

@@ -49,7 +49,7 @@ export interface OtherCopies {
  * Has segments that the disk has changed made whole by what other replicas hold, one after the other. Until then their readers are
  * answered CORRUPT_MESSAGE. A partition without other replicas stays as it is. Each replica compacts for itself, so that in a compacted
  * log a record may be missing here because of one that is missing there: such a log is copied again as a whole.
- * If no replica is intact, its segments are replaced one by one, as far as ADR 46 allows that.
+ * If no replica is intact, its segments are replaced one by one, as far as ADR 44 allows that.
  */
 export class Healer {
   /** Segments that were made whole since the start. */

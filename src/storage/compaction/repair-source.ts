@@ -7,7 +7,7 @@ import { withoutTransaction } from '../log/without-transaction.ts'
 import { CompactionTransactions } from './compaction-transactions.ts'
 
 /**
- * Reads batches of a compacted log that another replica can combine with its own segments (ADR 46). Aborted batches are
+ * Reads batches of a compacted log that another replica can combine with its own segments (ADR 44). Aborted batches are
  * emptied, because that replica may no longer list their transactions. `to` must not exceed the last stable offset.
  * Resolves to an empty buffer if the range has no batches, and to null if this log may lack a tombstone or marker from
  * `from` on, or does not know which transactions were aborted. @throws StorageError

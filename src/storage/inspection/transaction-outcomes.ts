@@ -28,7 +28,7 @@ interface Evidence {
 }
 
 /**
- * Determines the outcomes of transactions whose marker may be lost (ADR 46). Parts that provably stayed open across all
+ * Determines the outcomes of transactions whose marker may be lost (ADR 44). Parts that provably stayed open across all
  * lost ranges are omitted: their own marker decides them. `path` is the partition's directory. @throws StorageError
  */
 export async function decideOutcomes(

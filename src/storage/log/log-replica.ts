@@ -212,8 +212,11 @@ export class LogReplica {
    * Cuts the log to the prefix that `position` names, behind which there is something that conflicts with what is committed, and
    * appends `marks` there, in one journal record (a crash sees all of it or nothing). Ends and marks have changed when this
    * returns; until it resolves, when the cut is on stable storage, nothing else may be asked of the log.
+   *
+   * @throws StorageError if the log could not be read earlier. Its segments may be half truncated, so use `cutDamage`.
    */
   async truncateTo(position: LogPosition, marks: readonly Mark[] = []): Promise<void> {
+    if (this.isStateLost) throw this.#damage
     const { endOffset, highWatermark, isCutting } = this.#batches
     const { offset } = position
     assert(

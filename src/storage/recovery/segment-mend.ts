@@ -35,7 +35,7 @@ export type BatchSource = (from: number, to: number) => Promise<Buffer | null>
 
 /**
  * The result of a mend. whole: every batch of the segment is what it was. unavailable: no source had the batches that are broken.
- * gone: the segment, or the log, is not there any more. needs-copy: the whole log must be copied (ADR 46), because an
+ * gone: the segment, or the log, is not there any more. needs-copy: the whole log must be copied (ADR 44), because an
  * operator has discarded the records on another replica, or because the producer state may come from a corrupt header.
  */
 type MendOutcome = 'whole' | 'unavailable' | 'gone' | 'needs-copy'
@@ -43,7 +43,7 @@ type MendOutcome = 'whole' | 'unavailable' | 'gone' | 'needs-copy'
 /**
  * Puts a new file in the place of a segment of which the disk has changed something: a copy, with the batches that are broken taken
  * from other replicas (R-5). What is committed is the same everywhere, except in a compacted log: there, the
- * whole segment is fetched from sources that use `readForRepair` (ADR 46). The old file stays as it is until the new one is on stable storage. @throws StorageError
+ * whole segment is fetched from sources that use `readForRepair` (ADR 44). The old file stays as it is until the new one is on stable storage. @throws StorageError
  */
 export class SegmentMend {
   /** Bytes that were taken from others. */
