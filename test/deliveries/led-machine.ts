@@ -170,6 +170,7 @@ export class LedMachine {
       uniqueId: () => String(this.#chance.next()),
       random: this.#chance.next,
       routeOf: (topic, record) => this.#routeOf(topic, record),
+      principal: null,
       isKept: () => false,
       owedBytes: 0,
       positionOf: () => null,

@@ -7,6 +7,7 @@ export function systemNow(wallMs = 0, target: PartitionId | null = null): System
     monotonicMs: 0,
     uniqueId: () => 'unique',
     random: () => 0,
+    principal: null,
     routeOf: () => target ?? 'no-topic',
     isKept: () => false,
     owedBytes: 0,

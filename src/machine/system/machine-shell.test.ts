@@ -59,3 +59,14 @@ test('a machine that is full takes nothing more of its sources, and is asked all
   expect(shell.refuses({ kind: 'take', slice })).toBe(true)
   expect(shell.refuses({ kind: 'due', ids: [1] })).toBe(false)
 })
+
+test('a machine sees the principal of a command, and none for a timer', () => {
+  const echo: SystemMachine<string, string, string> = {
+    ...patient,
+    decide: (_command, _ticket, now) => ({ events: [String(now.principal)] }),
+  }
+  const shell = new MachineShell(echo, () => 'no-topic', new PoisonPills(silentLogger, 0), 1_000_000)
+  const command = shell.decide({ kind: 'command', command: 'x', principal: 'ann' }, 1, systemNow())
+  const timer = shell.decide({ kind: 'timer', key: 'k', command: 'x', isOfTurn: false }, -1, systemNow())
+  expect([command, timer].map(({ events }) => events[0]!.event)).toEqual(['ann', 'null'])
+})

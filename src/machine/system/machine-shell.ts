@@ -110,14 +110,11 @@ export class MachineShell<Command, Event, Reply, Query = never>
     return { ...outcome, replies: [...outcome.replies, { ticket, reply: { position: null } }] }
   }
 
-  #decideCommand(
-    { command, asked }: Asked<Command>,
-    ticket: number,
-    now: Now,
-  ): Outcome<Command, Event, Reply> {
-    return asked === undefined
-      ? this.#outcomeOf(this.#machine.decide(command, ticket, this.#systemNow(now)), now)
-      : this.#decideOnce(command, asked, ticket, now)
+  #decideCommand(request: Asked<Command>, ticket: number, time: Now): Outcome<Command, Event, Reply> {
+    const now = this.#systemNow(time, request.principal)
+    return request.asked === undefined
+      ? this.#outcomeOf(this.#machine.decide(request.command, ticket, now), now)
+      : this.#decideOnce(request.command, request.asked, ticket, now)
   }
 
   /** The token lies in the same batch as what came of the command, so that nothing of an earlier holder can follow that. */
@@ -141,11 +138,11 @@ export class MachineShell<Command, Event, Reply, Query = never>
     command: Command,
     asked: IdempotencyKey,
     ticket: number,
-    now: Now,
+    now: SystemNow,
   ): Outcome<Command, Event, Reply> {
     const known = this.#answers.begin(asked, ticket, now.wallMs)
     if (known !== null) return { ...done([]), replies: [{ ticket, reply: known }] }
-    const outcome = this.#outcomeOf(this.#machine.decide(command, ticket, this.#systemNow(now)), now)
+    const outcome = this.#outcomeOf(this.#machine.decide(command, ticket, now), now)
     const parked = outcome.events.length === 0 ? null : this.#answers.parked(ticket, now.wallMs)
     return parked === null
       ? outcome
@@ -480,7 +477,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
 
   readonly #positionOf = (source: PartitionId): number | null => this.inbox.positionOf(source)?.offset ?? null
 
-  #systemNow({ wallMs, monotonicMs, uniqueId, random }: Now): SystemNow {
+  #systemNow({ wallMs, monotonicMs, uniqueId, random }: Now, principal: string | null = null): SystemNow {
     const routeOf = (topic: string, record: EffectRecord, origin?: PartitionId) =>
       this.#routeOf(topic, record, random, origin)
     const positionsOf = (topic: string): TopicPositions | null => {
@@ -488,9 +485,17 @@ export class MachineShell<Command, Event, Reply, Query = never>
       if (typeof target === 'string') return null
       return { topicId: target.topicId, offsets: this.inbox.offsetsOf(target.topicId) }
     }
-    const { isKept } = this.#answers
-    const owedBytes = this.outbox.byteLength
-    const positionOf = this.#positionOf
-    return { wallMs, monotonicMs, uniqueId, random, routeOf, isKept, owedBytes, positionOf, positionsOf }
+    return {
+      wallMs,
+      monotonicMs,
+      uniqueId,
+      random,
+      principal,
+      routeOf,
+      isKept: this.#answers.isKept,
+      owedBytes: this.outbox.byteLength,
+      positionOf: this.#positionOf,
+      positionsOf,
+    }
   }
 }

@@ -11,6 +11,8 @@ export type ShellCommand<Command> =
   | {
       readonly kind: 'command'
       readonly command: Command
+      /** See `SystemNow.principal`. */
+      readonly principal?: string
       readonly asked?: IdempotencyKey
       readonly fence?: KnownFence
     }

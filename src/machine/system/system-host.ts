@@ -236,6 +236,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
     caller: Caller<Command> | null = null,
     asked?: IdempotencyKey,
     fence?: Fence,
+    principal?: string,
   ): Promise<Reply | Refused> {
     if (this.#options.topic.partitionCount() === null && !(await this.#host.ensureTopic(FIRST_LEADER_MS_MAX)))
       return { refused: 'loading' }
@@ -244,7 +245,8 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
     const own = asked === undefined ? {} : { asked: { ...asked, key: `${asked.key}\n${key}` } }
     const wrapped = caller === null || asked !== undefined ? null : shellCaller(caller)
     const under = fence === undefined ? {} : { fence: await this.#known(fence) }
-    const reply = await this.#host.submit(key, { kind: 'command', command, ...own, ...under }, wrapped)
+    const by = principal === undefined ? {} : { principal }
+    const reply = await this.#host.submit(key, { kind: 'command', command, ...by, ...own, ...under }, wrapped)
     if (isKeyRefusal(reply)) throw new ProblemError(keyProblem(reply))
     if (fence !== undefined && isFenceRefusal(reply)) throw new ProblemError(fenceProblem(reply))
     return reply as Reply | Refused

@@ -44,6 +44,8 @@ export interface Effect {
 
 /** Time, chance and the routes of records, as a decision of a system is given them. */
 export interface SystemNow extends Now {
+  /** The user name of the client that sent the command, also if another broker forwarded it. Null for work that no client requested. */
+  readonly principal: string | null
   /**
    * Chooses the partition of a topic for a record, as Kafka's producers do: by its key, at random where it has none. `origin`: where the
    * record comes from; if that topic has as many partitions, it is the one of the same number, whoever has chosen that.

@@ -144,6 +144,9 @@ interface SystemFaces {
   readonly commands: readonly RespCommand[]
 }
 
+/** The client request behind a command: an `HttpRequest`, or `{ principal }` for a Redis or gRPC client. */
+type CommandOrigin = Pick<HttpRequest, 'principal' | 'idempotency' | 'fence'>
+
 /**
  * The port of a system: all its faces (an API, HTTP) ask it by this. Where the broker does not host it yet, or any more,
  * all is refused as 'loading' or 'not-leader'.
@@ -162,10 +165,11 @@ export class SystemPort<Command, Reply, Query = never> {
   submit(
     key: string,
     command: Command,
-    request: HttpRequest | null = null,
+    request: CommandOrigin | null = null,
     caller: Caller<Command> | null = null,
   ): Promise<Reply | Refused> {
-    const answer = this.#host?.submit(key, command, caller, request?.idempotency, request?.fence)
+    const principal = request?.principal.name
+    const answer = this.#host?.submit(key, command, caller, request?.idempotency, request?.fence, principal)
     return answer ?? Promise.resolve({ refused: 'loading' })
   }
 
@@ -220,7 +224,7 @@ export interface RoutePort<Command, Reply, Query = never>
   submit(
     key: string,
     command: Command,
-    request: HttpRequest | null,
+    request: CommandOrigin | null,
     caller?: Caller<Command> | null,
   ): Promise<Reply | Refused>
 }
@@ -236,6 +240,7 @@ interface SystemAsked<Command, Reply, Query> {
     caller: Caller<Command> | null,
     asked: IdempotencyKey | undefined,
     fence: Fence | undefined,
+    principal: string | undefined,
   ): Promise<Reply | Refused>
   query(key: string, query: Query): Promise<Reply | Refused>
 }

@@ -2,9 +2,10 @@ import { createHash } from 'node:crypto'
 import type { Principal } from '../../base/access.ts'
 import type { Environment } from '../../base/environment.ts'
 import { Lane } from '../../base/lane.ts'
+import type { ScopeRule } from '../../base/owner.ts'
 import type { AccessStore, Entry } from '../access-store.ts'
 import { mayOwn } from '../owned-entries.ts'
-import { type ScopeRule, scopeOf } from './key-scope.ts'
+import { scopeOf } from './key-scope.ts'
 
 /** Begins every key, so that programs which look for secrets in places where none should be can tell one. */
 const PREFIX = 'mr_'

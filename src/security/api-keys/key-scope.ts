@@ -1,14 +1,7 @@
 import type { Operation, ResourceType, Scope } from '../../base/access.ts'
-import { ALL_NAMES, type PatternType, type RuleOperation } from '../rules/access-rule.ts'
+import type { ScopeRule } from '../../base/owner.ts'
+import { ALL_NAMES, type PatternType } from '../rules/access-rule.ts'
 import { bitOf, grantOf } from '../rules/rights.ts'
-
-/** An operation that an API key has on the resources of a pattern, where its owner has it. */
-export interface ScopeRule {
-  readonly type: ResourceType
-  readonly pattern: PatternType
-  readonly name: string
-  readonly operation: RuleOperation
-}
 
 /** The scope of an API key that has all rights of its owner. */
 const WHOLE: Scope = { includes: () => true, includesAny: () => true }

@@ -1,9 +1,9 @@
 import { ANONYMOUS, CLUSTER_NAME } from '../../base/access.ts'
 import { notAllowed, problemsOf } from '../../base/http-problem.ts'
 import { type HttpAnswer, type HttpRequest, type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
+import type { ScopeRule } from '../../base/owner.ts'
 import type { AuditLog } from '../audit/audit-log.ts'
 import type { ApiKey, ApiKeys } from './api-keys.ts'
-import type { ScopeRule } from './key-scope.ts'
 import { DOCS } from './route-docs.ts'
 import { ID_PARAMETER, KEY, KEYS, MADE_KEY, NEW_KEY } from './shapes.ts'
 
