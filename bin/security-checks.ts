@@ -3,6 +3,7 @@ import { readFileSync, statSync } from 'node:fs'
 import type { BrokerOptions } from '../src/broker/options/broker-options.ts'
 import { isLoopback } from '../src/broker/options/host-and-port.ts'
 import { definitionOf } from '../src/broker/options/listener-options.ts'
+import { OWN_LISTENERS } from '../src/broker/options/listeners.ts'
 import { unaskedListeners } from '../src/broker/options/open-listeners.ts'
 import type { Diagnosis } from './doctor-checks.ts'
 
@@ -12,13 +13,6 @@ export const CERTIFICATE_DAYS_GOOD = 30
 /** The bits of a file's mode that let others than its owner in. */
 const OTHERS = 0o077
 const CHECK = 'security'
-
-/** The listeners for others than Kafka's clients: where they are, and the option that lets other machines in. */
-const OWN_PORTS = [
-  { name: 'HTTP', address: 'httpListener', remote: 'http.records.remote' },
-  { name: 'RLS', address: 'rlsListener', remote: 'rls.remote' },
-  { name: 'RESP', address: 'respListener', remote: 'resp.remote' },
-] as const
 
 /** The things that are looked at: the options of a broker that is still to be started, and their file. */
 interface Secured {
@@ -50,16 +44,6 @@ function openPorts({ options, values }: Secured): Diagnosis[] {
       what: `listener ${name} accepts remote connections without authentication; run 'millrace security init'${isMeant ? '' : ' (otherwise the broker starts only with --insecure)'}`,
     }),
   )
-  for (const { name, address, remote } of OWN_PORTS) {
-    const listener = options[address]
-    if (listener === null || isLoopback(listener.host) || options.asksWho(name)) continue
-    if (values.get(remote) === 'true')
-      open.push({
-        check: CHECK,
-        verdict: 'advice',
-        what: `listener ${name} accepts remote connections without authentication because ${remote}=true; map it to SASL_SSL in listener.security.protocol.map`,
-      })
-  }
   for (const { name, host } of options.listeners)
     if (options.protocolOf(name) === 'SASL_PLAINTEXT' && !isLoopback(host))
       open.push({
@@ -121,7 +105,7 @@ function oldCertificates({ options, nowMs }: Secured): Diagnosis[] {
 
 /** The files with the keys of all listeners that are encrypted. */
 function keyStoresOf(options: BrokerOptions): readonly string[] {
-  const names = [...options.listeners.map(({ name }) => name), ...OWN_PORTS.map(({ name }) => name), 'PEER']
+  const names = [...options.listeners.map(({ name }) => name), ...OWN_LISTENERS]
   const encrypted = names.filter((name) => options.protocolOf(name).endsWith('SSL'))
   const paths = encrypted.map((name) => options.ofListener(name).get('ssl.keystore.location'))
   return [...new Set(paths)].filter((path) => path !== null)

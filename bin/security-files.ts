@@ -1,4 +1,4 @@
-import { hostAndPortOf } from '../src/broker/options/host-and-port.ts'
+import { formatHostAndPort, hostAndPortOf, isLoopback } from '../src/broker/options/host-and-port.ts'
 import type { Address } from '../src/client/address.ts'
 import { saltPassword, scramKeysOf } from '../src/protocol/scram/keys.ts'
 import { firstUsersText } from '../src/security/users/first-users.ts'
@@ -18,7 +18,7 @@ export const REDIS_PORT = 6379
 export interface SecuredBroker {
   /** From 1. */
   readonly number: number
-  /** The names and addresses by which others reach it; none: it is for this machine alone. */
+  /** The names and addresses by which others reach it; if all are loopback addresses, it binds to loopback. */
   readonly hosts: readonly string[]
 }
 
@@ -29,10 +29,14 @@ interface Place {
 }
 
 /** Brokers on one machine have ports one behind the other; those that have a machine each have the usual ones. */
-function placeOf({ number, hosts: [host] }: SecuredBroker, port: number): Place {
-  const own = host === undefined ? port + number - 1 : port
-  const name = host?.includes(':') ? `[${host}]` : host
-  return { bound: `${host === undefined ? '127.0.0.1' : ''}:${own}`, told: `${name ?? 'localhost'}:${own}` }
+function placeOf({ number, hosts }: SecuredBroker, usualPort: number): Place {
+  const [host = 'localhost'] = hosts
+  const port = hosts.every(isLoopback) ? usualPort + number - 1 : usualPort
+  const loopback = host === 'localhost' ? '127.0.0.1' : host
+  return {
+    bound: formatHostAndPort({ host: hosts.every(isLoopback) ? loopback : '', port }),
+    told: formatHostAndPort({ host, port }),
+  }
 }
 
 /** The name of a file of a broker: those of the first one have no number. */
@@ -61,7 +65,7 @@ export function brokerProperties({ directory, broker, firstUsers, join }: Broker
   const [kafka, http, peer, redis] = [KAFKA_PORT, HTTP_PORT, PEER_PORT, REDIS_PORT].map((port) =>
     placeOf(broker, port),
   ) as [Place, Place, Place, Place]
-  const isBesideAnother = broker.hosts.length === 0 && broker.number > 1
+  const isBesideAnother = broker.hosts.every(isLoopback) && broker.number > 1
   return `# Broker settings with TLS, authentication and ACLs. Usage: millrace start --config ${directory}/${brokerFile(broker.number, 'properties')}
 node.id=${broker.number}
 ${isBesideAnother ? `log.dirs=millrace-data-${broker.number}\n` : ''}listeners=SASL_SSL://${kafka.bound}

@@ -5,7 +5,7 @@ import { brokerOptions } from '../src/broker/options/broker-option-table.ts'
 import { BrokerOptions } from '../src/broker/options/broker-options.ts'
 import { hostAndPortOf, isLoopback } from '../src/broker/options/host-and-port.ts'
 import { definitionOf } from '../src/broker/options/listener-options.ts'
-import { openListeners } from '../src/broker/options/open-listeners.ts'
+import { openListenersError } from '../src/broker/options/open-listeners.ts'
 import { propertiesOf } from '../src/broker/options/properties.ts'
 import { type Address, formatAddress } from '../src/client/address.ts'
 import { CliError, EXIT_USAGE } from './exit-code.ts'
@@ -43,8 +43,6 @@ export const DATA_DEFAULT = './millrace-data'
 export const PEER_DEFAULT = '127.0.0.1:9192'
 export const HTTP_DEFAULT = '127.0.0.1:9644'
 const LISTENER = 'PLAINTEXT'
-/** The settings that --insecure stands for. */
-const REMOTE = ['listeners.remote', 'http.records.remote', 'rls.remote', 'resp.remote']
 
 /** The settings by name: the file's, then the command line's. Throws CliError. */
 export function settingsOf(options: SettingsOptions): Settings {
@@ -72,7 +70,7 @@ function isTaken(address: string, values: ReadonlyMap<string, string>): boolean 
 export function brokerOptionsOf({ values, places }: Pick<Settings, 'values' | 'places'>): BrokerOptions {
   try {
     const options = BrokerOptions.from(values)
-    const fault = loopbackFault(options) ?? openFault(options)
+    const fault = loopbackFault(options) ?? openListenersError(options, 'pass --insecure')
     if (fault !== null) throw new CliError(fault, EXIT_USAGE)
     return options
   } catch (error) {
@@ -100,14 +98,6 @@ function loopbackFault(options: BrokerOptions): string | null {
   return `broker ${other} is on another machine, but remote clients cannot reach this broker at ${formatAddress(client)}: start this broker with --listen :${client.port}`
 }
 
-/** The fault of a broker that everybody on the network could use, where nobody has said that they may; null: it has none. */
-function openFault(options: BrokerOptions): string | null {
-  const open = openListeners(options)
-  if (open.length === 0) return null
-  const are = open.length === 1 ? `listener ${open[0]} accepts` : `listeners ${open.join(' and ')} accept`
-  return `${are} remote connections without authentication: run 'millrace security init' to set up TLS and users, or pass --insecure`
-}
-
 const EMPTY: FileSettings = { values: new Map(), places: new Map(), ignored: [] }
 
 /** The settings of the command line, and those that hold where nobody says anything. */
@@ -125,7 +115,7 @@ function ownSettings(options: SettingsOptions, file: ReadonlyMap<string, string>
   if (options.advertise !== undefined)
     settings.set('advertised.listeners', `${LISTENER}://${formatAddress(options.advertise)}`)
   if (options.http !== undefined) settings.set('http.listener', formatAddress(options.http))
-  if (options.insecure === true) for (const name of REMOTE) settings.set(name, 'true')
+  if (options.insecure === true) settings.set('listeners.remote', 'true')
   if (options.peer !== undefined || !has('peer.listener'))
     settings.set('peer.listener', options.peer ? formatAddress(options.peer) : PEER_DEFAULT)
   if (options.join !== undefined) settings.set('peer.join', formatAddress(options.join))

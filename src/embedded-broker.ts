@@ -3,9 +3,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { systemEnvironment } from './base/environment.ts'
 import { type Logger, silentLogger } from './base/logger.ts'
+import { OptionsError } from './base/options.ts'
 import { Broker } from './broker/assembly/broker.ts'
 import { BrokerOptions } from './broker/options/broker-options.ts'
 import { formatHostAndPort } from './broker/options/host-and-port.ts'
+import { openListenersError } from './broker/options/open-listeners.ts'
 import { Cluster } from './client/cluster.ts'
 import { createTopic } from './client/topic-admin.ts'
 import type { TopicSpecification } from './client/topic-specification.ts'
@@ -14,7 +16,7 @@ import { MemoryFileSystem } from './storage/files/memory-file-system.ts'
 
 /** Options for `Broker.start`. All are optional. */
 export interface EmbeddedBrokerOptions {
-  /** The address to listen on. Default: `127.0.0.1`. */
+  /** The address to listen on. Default: `127.0.0.1`. Other machines need authentication or `listeners.remote`. */
   readonly host?: string
   /** The port for Kafka clients. Default: 0, which picks a free port. */
   readonly port?: number
@@ -82,13 +84,16 @@ export class EmbeddedBroker {
     const { host = '127.0.0.1', port = 0, settings = {}, topics = [], logger = silentLogger } = options
     const place = await placeOf(options)
     try {
+      const brokerOptions = BrokerOptions.from({
+        'log.dirs': place.path,
+        listeners: `PLAINTEXT://${host.includes(':') ? `[${host}]` : host}:${port}`,
+        ...(place.isShortLived ? SETTINGS_OF_SHORT_LIFE : {}),
+        ...Object.fromEntries(Object.entries(settings).map(([name, value]) => [name, String(value)])),
+      })
+      const exposed = openListenersError(brokerOptions, 'set listeners.remote=true')
+      if (exposed !== null) throw new OptionsError([exposed])
       const broker = await Broker.start({
-        options: BrokerOptions.from({
-          'log.dirs': place.path,
-          listeners: `PLAINTEXT://${host.includes(':') ? `[${host}]` : host}:${port}`,
-          ...(place.isShortLived ? SETTINGS_OF_SHORT_LIFE : {}),
-          ...Object.fromEntries(Object.entries(settings).map(([name, value]) => [name, String(value)])),
-        }),
+        options: brokerOptions,
         environment: systemEnvironment,
         logger,
         ...(place.disk === null ? {} : { fileSystem: place.disk as FileSystem }),

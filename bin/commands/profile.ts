@@ -94,8 +94,7 @@ export function profileCommands(program: Command, wiring: Wiring): void {
     )
     wiring.details(
       command,
-      'Open the profile in Chrome DevTools. The broker must have been started with --http. It accepts ' +
-        'profile requests only from localhost, unless http.profiles.remote is set.',
+      'Open the profile in Chrome DevTools. The broker must have been started with --http.',
     )
     wiring.example(
       command,

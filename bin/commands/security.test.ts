@@ -10,6 +10,7 @@ import { startSecureBroker } from '../../test/support/secure-broker.ts'
 import { testDirectory } from '../../test/support/test-directory.ts'
 import { run } from '../program.ts'
 import { checkSecurity } from '../security-checks.ts'
+import { brokerProperties } from '../security-files.ts'
 
 const DAY_MS = 86_400_000
 
@@ -186,9 +187,9 @@ it('doctor tells what strangers could use or read of a broker', async () => {
     expect.stringMatching(/^advice authorization is disabled/),
   ])
   const map = 'listener.security.protocol.map'
-  expect(told({ [map]: 'SASL_SSL:PLAINTEXT,PEER:SSL', 'http.records.remote': 'true' })).toEqual([
+  expect(told({ [map]: 'SASL_SSL:PLAINTEXT,PEER:SSL' })).toEqual([
     expect.stringMatching(/^bites listener SASL_SSL accepts remote connections without authentication/),
-    expect.stringMatching(/^advice listener HTTP accepts remote connections without authentication/),
+    expect.stringMatching(/^bites listener HTTP accepts remote connections without authentication/),
   ])
   expect(told({ [map]: 'SASL_SSL:SASL_PLAINTEXT,PEER:SSL' })).toEqual([
     expect.stringMatching(/^advice listener SASL_SSL is not encrypted/),
@@ -201,4 +202,18 @@ it('doctor tells what strangers could use or read of a broker', async () => {
   expect(told({})).toEqual([
     expect.stringMatching(/^advice .*broker.properties contains secrets and is accessible to other users/),
   ])
+})
+
+it.each([
+  [['127.0.0.1'], '127.0.0.1'],
+  [['localhost', '::1'], '127.0.0.1'],
+  [['::1'], '[::1]'],
+  [['localhost', 'broker.example'], ''],
+])('with the hosts %j, every listener binds to "%s"', (hosts, bound) => {
+  const facts = { directory: '/d', broker: { number: 1, hosts }, firstUsers: '', join: null }
+  expect(Object.fromEntries(parseProperties(brokerProperties(facts)))).toMatchObject({
+    listeners: `SASL_SSL://${bound}:9092`,
+    'http.listener': `${bound}:9644`,
+    'peer.listener': `${bound}:9192`,
+  })
 })

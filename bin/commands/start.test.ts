@@ -329,13 +329,7 @@ describe('settings', () => {
   })
 
   it('let others use what has no password where --insecure says so', () => {
-    const remote = {
-      'listeners.remote': 'true',
-      'http.records.remote': 'true',
-      'rls.remote': 'true',
-      'resp.remote': 'true',
-    }
-    expect(told({ insecure: true })).toMatchObject(remote)
+    expect(told({ insecure: true })).toMatchObject({ 'listeners.remote': 'true' })
   })
 
   it('that let everybody on the network use a broker are refused, unless --insecure says so', () => {
@@ -355,6 +349,15 @@ describe('settings', () => {
       /^listeners PLAINTEXT and PEER accept remote connections/,
     )
     expect(fault({ listen: everywhere, insecure: true })).toBe(null)
+    for (const name of ['HTTP', 'RESP', 'RLS', 'PEER']) {
+      const at = (address: string) => ({ [`${name.toLowerCase()}.listener`]: address })
+      for (const address of ['127.0.0.1:0', 'localhost:0', '[::1]:0', 'none'])
+        expect(fault({ set: at(address) })).toBe(null)
+      for (const address of [':8081', '0.0.0.0:0', 'broker.example:8081', '127.example.com:1']) {
+        expect(fault({ set: at(address) })).toMatch(`listener ${name} accepts remote connections`)
+        expect(fault({ set: at(address), insecure: true })).toBe(null)
+      }
+    }
     const set = {
       listeners: 'SASL_SSL://:9092,SSL://:9093',
       'ssl.client.auth': 'required',

@@ -180,7 +180,7 @@ export function startCommand(program: Command, wiring: Wiring): void {
     )
     .option(
       '--insecure',
-      'allow unauthenticated clients on other machines; most administration over HTTP and the Redis protocol stays localhost-only',
+      'allow listeners without authentication to accept clients on other machines, which then have full access',
     )
     .option(
       '--peer <host:port>',
@@ -228,7 +228,7 @@ function addStartHelp(command: Command, wiring: Wiring): void {
   wiring.example(
     command,
     'millrace start --data /var/lib/millrace --listen 0.0.0.0:9092 --advertise broker.example:9092 --insecure',
-    'millrace start --http :9644',
+    'millrace start --http :9644 --insecure',
     'millrace start --data ./second --listen 127.0.0.1:9093 --peer 127.0.0.1:9193 --join 127.0.0.1:9192',
     'millrace start --set auto.create.topics.enable=false --set num.partitions=4',
   )

@@ -104,8 +104,6 @@ export interface HttpRoute extends HttpShape {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
   /** Parts that begin with a colon match one part of any name. */
   readonly path: string
-  /** `machine`: of those who have not said who they are, served to clients on this machine only. */
-  readonly audience: 'anyone' | 'machine'
   readonly needs: HttpNeeds
   /** The other rights that it takes, such as those on what the body names, whose shape has been looked at unless it `readsItself`. */
   needsToo?(request: HttpRequest): Iterable<Right>

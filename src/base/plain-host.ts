@@ -5,10 +5,3 @@ export function plainHost(address: string | undefined): string {
   if (address === undefined) return ''
   return address.startsWith(IPV4_IN_IPV6) ? address.slice(IPV4_IN_IPV6.length) : address
 }
-
-const LOOPBACK = /^(?:127\.\d+\.\d+\.\d+|::1)$/
-
-/** Whether an address, in its plain form, is that of this machine for itself. */
-export function isLoopback(host: string): boolean {
-  return LOOPBACK.test(host)
-}

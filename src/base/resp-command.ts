@@ -39,8 +39,6 @@ export interface RespCommand {
   readonly summary: string
   /** The rights that it takes; `nothing`: everybody who is let in may have it. */
   readonly needs: 'nothing' | ((call: RespCall) => Iterable<Right>)
-  /** Refused to clients on other machines that have not said who they are, as such routes of the HTTP listener are. */
-  readonly isForThisMachine?: boolean
   /** Called in the order in which a client sends its commands, also while earlier ones are not answered. */
   handle(call: RespCall): RespValue | Promise<RespValue>
 }

@@ -262,7 +262,6 @@ it('routes of others are served beside its own', async () => {
   const route: HttpRoute = {
     method: 'GET',
     path: '/extensions/:name',
-    audience: 'anyone',
     needs: 'admission',
     handle: ({ parameters }) => jsonAnswer(200, parameters),
   }

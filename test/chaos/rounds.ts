@@ -69,7 +69,7 @@ const SETTINGS = {
   'group.initial.rebalance.delay.ms': '0',
   'group.min.session.timeout.ms': '500',
 }
-/** Clients of systems are on other machines, from which only users may set things. */
+/** Clients of the services log in, so that the runs cover authentication too. */
 const HTTP_LOGIN = 'chaos:chaos'
 const HTTP_SETTINGS = {
   'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,HTTP:SASL_PLAINTEXT',

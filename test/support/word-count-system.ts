@@ -31,7 +31,6 @@ export function wordCountSystem(
       {
         method: 'POST',
         path: '/words/:word',
-        audience: 'machine',
         needs: 'admission',
         async handle(request) {
           const word = request.parameters['word']!
@@ -41,7 +40,6 @@ export function wordCountSystem(
       {
         method: 'GET',
         path: '/words/:word',
-        audience: 'machine',
         needs: 'admission',
         async handle({ parameters }) {
           const word = parameters['word']!

@@ -121,8 +121,8 @@ export class Observation {
     const routes = new HttpRoutes()
     routes.add(...healthRoutes(health), metricsRoute(metrics, observation.#delay))
     const isChosen = settings.mayBeWithoutHttp !== true
-    routes.add(...profileRoutes(isChosen ? observation.#profiler : null, options.get('http.profiles.remote')))
-    routes.add(...recordRoutes(observation.#records, options.get('http.records.remote')))
+    routes.add(...profileRoutes(isChosen ? observation.#profiler : null))
+    routes.add(...recordRoutes(observation.#records))
     routes.add(...accessRoutes(() => observation.#access), ...apiKeyRoutes(() => observation.#entry.keyBook))
     routes.add(...cutRoutes(() => observation.#cuts), ...(settings.httpRoutes ?? []))
     for (const system of settings.systems ?? []) routes.add(...system.routes)
@@ -138,6 +138,7 @@ export class Observation {
       bodyBytesMax: options.get('http.request.max.bytes'),
       headerTimeoutMs: options.get('http.header.timeout.ms'),
       entry: observation.#entry,
+      hostNames: options.hostNames,
       encryption: await openGate(settings, { name: 'HTTP' }),
     }
     observation.#listener =
@@ -242,7 +243,6 @@ function metricsRoute(metrics: Metrics, delay: LoopDelay): HttpRoute {
   return {
     method: 'GET',
     path: '/metrics',
-    audience: 'anyone',
     needs: { operation: 'describe', type: 'cluster' },
     isPlain: true,
     operation: 'getMetrics',

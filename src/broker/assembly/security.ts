@@ -80,6 +80,7 @@ export class Security {
     const security = new Security(settings, metadata, writeAudit)
     if (security.#brokersLogIn) await security.#key.ensure()
     await giveFirstUsers(settings, security)
+    warnIfUnenforced(settings, security.tables)
     return security
   }
 
@@ -118,6 +119,19 @@ function isEncrypted(listener: string, options: BrokerOptions): boolean {
 function asksAnybody(options: BrokerOptions): boolean {
   const names = [...options.listeners.map(({ name }) => name), ...OWN_LISTENERS]
   return names.some((name) => options.protocolOf(name).startsWith('SASL'))
+}
+
+/** Security settings are not stored with the data, so a start without the config file silently drops them. */
+function warnIfUnenforced({ options, logger }: BrokerSettings, tables: AccessTables): void {
+  const users = tables.entries('user').size
+  const resourcesWithAcls = tables.entries('rules').size
+  const areUsersIgnored = users > 0 && !asksAnybody(options)
+  const areAclsIgnored = resourcesWithAcls > 0 && options.get('authorizer.class.name') === ''
+  if (areAclsIgnored || (areUsersIgnored && !options.listeners.some(({ name }) => options.asksWho(name))))
+    logger.warn(
+      'the data directory has users or ACLs that this configuration does not enforce, so every client has full access; if this broker was secured, restart it with its --config file',
+      { users, resourcesWithAcls },
+    )
 }
 
 /** Gives a new cluster its first users, so that somebody can log in to it. */

@@ -18,19 +18,16 @@ function faultsOf(settings: Record<string, string>): readonly string[] {
   }
 }
 
-it('listeners without a password are where this machine alone reaches them, unless others are let', () => {
-  for (const kind of ['rls', 'resp']) {
-    for (const address of ['127.0.0.1:0', 'localhost:0', '[::1]:0', 'none'])
-      expect(faultsOf({ [`${kind}.listener`]: address })).toEqual([])
-    for (const address of [':8081', '0.0.0.0:0', 'broker.example:8081']) {
-      expect(faultsOf({ [`${kind}.listener`]: address })).toEqual([
-        expect.stringMatching(
-          /^\w+\.listener: the listener accepts remote connections without authentication\. .* --insecure$/,
-        ),
-      ])
-      expect(faultsOf({ [`${kind}.listener`]: address, [`${kind}.remote`]: 'true' })).toEqual([])
-    }
-  }
+it('the allowed host names are those of all listeners, and the configured ones', () => {
+  const { hostNames } = BrokerOptions.from({
+    listeners: 'PLAINTEXT://*:9092',
+    'advertised.listeners': 'PLAINTEXT://millrace:9092',
+    'http.listener': 'web:9644',
+    'peer.listener': ':9192',
+    'peer.advertised.listener': 'peer:9192',
+    'http.allowed.hosts': '*.svc',
+  })
+  expect(hostNames).toEqual(['millrace', 'web', 'peer', '*.svc'])
 })
 
 it('what brokers are relieved of is not said to one of them when it starts', () => {

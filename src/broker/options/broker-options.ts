@@ -6,7 +6,7 @@ import {
   brokerOptions,
   isBrokerOption,
 } from './broker-option-table.ts'
-import { type HostAndPort, hostAndPortFault, hostAndPortOf, isLoopback, listenerOf } from './host-and-port.ts'
+import { type HostAndPort, hostAndPortFault, hostAndPortOf, listenerOf } from './host-and-port.ts'
 import { ListenerValues, listenerOptionOf } from './listener-options.ts'
 import {
   isWildcard,
@@ -149,6 +149,14 @@ export class BrokerOptions {
     return listenerOf(this.get('peer.listener'))
   }
 
+  /** The host names by which clients may address this broker: those of its listeners, and `http.allowed.hosts`. */
+  get hostNames(): readonly string[] {
+    const peer = listenerOf(this.get('peer.advertised.listener'))
+    const others = [this.httpListener, this.rlsListener, this.respListener, this.peerListener, peer]
+    const hosts = [...this.listeners, ...this.#advertised.values(), ...others].map((one) => one?.host ?? '')
+    return [...hosts.filter((host) => !isWildcard(host)), ...(this.get('http.allowed.hosts') ?? [])]
+  }
+
   /** The same options for a broker that has another number. */
   withNodeId(nodeId: number): BrokerOptions {
     if (nodeId === this.nodeId) return this
@@ -208,23 +216,10 @@ export class BrokerOptions {
           `${name}: this cluster-wide config cannot be set at startup; see \`millrace broker --help\` for the commands that set it`,
         )
     this.#checkPeers(faults)
-    this.#checkRemote(faults)
     const topicFault = topicDefaultsFault(this)
     if (topicFault !== null) faults.push(topicFault)
     if (this.get('default.replication.factor') < 1)
       faults.push('default.replication.factor must be at least 1')
-  }
-
-  /** Listeners without a password, that nobody else reaches unless that is wanted. */
-  #checkRemote(faults: string[]): void {
-    for (const kind of ['rls', 'resp'] as const) {
-      const address = listenerOf(this.get(`${kind}.listener`))
-      if (address === null || isLoopback(address.host) || this.get(`${kind}.remote`)) continue
-      if (this.asksWho(kind.toUpperCase())) continue
-      faults.push(
-        `${kind}.listener: the listener accepts remote connections without authentication. Enable authentication, set ${kind}.remote=true, or pass --insecure`,
-      )
-    }
   }
 
   #checkPeers(faults: string[]): void {

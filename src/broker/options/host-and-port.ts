@@ -35,7 +35,7 @@ export function listenerOf(text: string | null): HostAndPort | null {
 
 /** Whether only this machine reaches a listener at that host. */
 export function isLoopback(host: string): boolean {
-  return /^(?:127\..*|localhost|::1)$/i.test(host)
+  return /^(?:127(?:\.\d+){1,3}|localhost|::1)$/i.test(host)
 }
 
 /** Both as one text, which `hostAndPortOf` takes. */

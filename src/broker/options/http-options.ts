@@ -1,4 +1,4 @@
-import { boolean, int, string } from '../../base/options.ts'
+import { int, list, string } from '../../base/options.ts'
 import { hostAndPortFault, NO_LISTENER } from './host-and-port.ts'
 
 /** Options of the HTTP listener, and of what is shown there. */
@@ -25,14 +25,9 @@ export const httpOptions = {
     'Timeout for receiving the headers of an HTTP request, in milliseconds. The whole request must arrive within twice this time.',
     { min: 100, own: true },
   ),
-  'http.profiles.remote': boolean(
-    'false',
-    'Allows remote clients to download CPU and heap profiles. Heap snapshots contain record data.',
-    { own: true },
-  ),
-  'http.records.remote': boolean(
-    'false',
-    'Allows unauthenticated remote clients to produce and consume over HTTP. When false, only authenticated users and localhost can.',
+  'http.allowed.hosts': list(
+    null,
+    "Host names that clients may use to reach an HTTP listener that has neither TLS nor authentication (DNS rebinding protection). IP addresses, localhost and the host names of this broker's listeners and advertised listeners are always allowed. *.example.com matches subdomains, and * disables the check.",
     { own: true },
   ),
   'metrics.topics.max': int(

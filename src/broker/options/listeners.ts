@@ -67,8 +67,3 @@ export function parseProtocolMap(
 export function isWildcard(host: string): boolean {
   return host === '' || host === '0.0.0.0' || host === '::' || host === '*'
 }
-
-/** Whether only programs on this machine reach what listens there. */
-export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || host.startsWith('127.')
-}

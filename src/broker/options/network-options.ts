@@ -35,7 +35,7 @@ export const networkOptions = {
   ),
   'listeners.remote': boolean(
     'false',
-    'Allows listeners without authentication to accept remote connections, as --insecure does. When false, `millrace start` rejects such listeners.',
+    'Allows listeners without authentication (Kafka, HTTP, Redis, gRPC and peer) to bind to addresses other than loopback, as --insecure does. When false, a broker with such a listener does not start.',
     { own: true },
   ),
   'max.connection.creation.rate': int(

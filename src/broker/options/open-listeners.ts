@@ -1,18 +1,31 @@
 import type { BrokerOptions } from './broker-options.ts'
 import { isLoopback } from './host-and-port.ts'
+import type { OwnListener } from './listeners.ts'
 
-/** As `unaskedListeners`, but for those that are meant to be so. */
-export function openListeners(options: BrokerOptions): readonly string[] {
-  return options.get('listeners.remote') ? [] : unaskedListeners(options)
+/**
+ * Checks the rule for unauthenticated access: a listener authenticates its clients, binds to loopback, or is allowed by
+ * `listeners.remote`. No endpoint looks at a client's address after that. Returns the error, which ends with
+ * `alternative`, or null.
+ */
+export function openListenersError(options: BrokerOptions, alternative: string): string | null {
+  const open = options.get('listeners.remote') ? [] : unaskedListeners(options)
+  if (open.length === 0) return null
+  const are = open.length === 1 ? `listener ${open[0]} accepts` : `listeners ${open.join(' and ')} accept`
+  return `${are} remote connections without authentication: run 'millrace security init' to set up TLS and users, or ${alternative}`
 }
 
-/** The listeners that others than this machine reach, and that nobody has to authenticate to: their names. */
+/** The names of the listeners that accept remote connections without authentication. */
 export function unaskedListeners(options: BrokerOptions): readonly string[] {
-  const open = options.listeners
-    .filter(({ name, host }) => !isLoopback(host) && !options.asksWho(name))
+  const own: Record<OwnListener, { readonly host: string } | null> = {
+    HTTP: options.httpListener,
+    RESP: options.respListener,
+    RLS: options.rlsListener,
+    PEER: options.get('peer.secret') === null ? options.peerListener : null,
+  }
+  return [
+    ...options.listeners,
+    ...Object.entries(own).map(([name, address]) => ({ name, host: address?.host })),
+  ]
+    .filter(({ name, host }) => host !== undefined && !isLoopback(host) && !options.asksWho(name))
     .map(({ name }) => name)
-  const peer = options.peerListener
-  const isPeerOpen =
-    peer !== null && !isLoopback(peer.host) && options.get('peer.secret') === null && !options.asksWho('PEER')
-  return isPeerOpen ? [...open, 'PEER'] : open
 }

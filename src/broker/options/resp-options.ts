@@ -1,4 +1,4 @@
-import { boolean, string } from '../../base/options.ts'
+import { string } from '../../base/options.ts'
 import { hostAndPortFault, NO_LISTENER } from './host-and-port.ts'
 
 /** Options of the listener for clients of Redis. */
@@ -7,10 +7,5 @@ export const respOptions = {
     null,
     'HOST:PORT of the listener for Redis clients (RESP). Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the listener is disabled.',
     { own: true, check: (text) => (text === NO_LISTENER ? null : hostAndPortFault(text)) },
-  ),
-  'resp.remote': boolean(
-    'false',
-    'Allows resp.listener to accept remote connections without authentication.',
-    { own: true },
   ),
 }

@@ -1,4 +1,4 @@
-import { boolean, string } from '../../base/options.ts'
+import { string } from '../../base/options.ts'
 import { hostAndPortFault, NO_LISTENER } from './host-and-port.ts'
 
 /** Options of the gRPC listener for Envoy. */
@@ -8,7 +8,4 @@ export const rlsOptions = {
     "HOST:PORT of the gRPC listener that implements Envoy's rate limit service. Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the listener is disabled.",
     { own: true, check: (text) => (text === NO_LISTENER ? null : hostAndPortFault(text)) },
   ),
-  'rls.remote': boolean('false', 'Allows rls.listener to accept remote connections without authentication.', {
-    own: true,
-  }),
 }

@@ -61,7 +61,6 @@ export function counterRoutes(
     {
       method: 'DELETE',
       ...ofOne,
-      audience: 'machine',
       needs: DELETING,
       operation: 'deleteCounter',
       ...DOCS.deleteCounter,
@@ -72,7 +71,6 @@ export function counterRoutes(
       method: 'POST',
       ...ofOne,
       path: `${ofOne.path}/reset`,
-      audience: 'machine',
       needs: DELETING,
       operation: 'resetCounter',
       ...DOCS.resetCounter,
@@ -99,7 +97,6 @@ const DELETING = { operation: 'delete', ...OF_NAMESPACE } as const
 /** Rules are about namespaces. Most routes read. */
 export const OF_EVERY = {
   group: 'Counters',
-  audience: 'anyone',
   needs: { operation: 'read', ...OF_NAMESPACE },
   readsItself: true,
 } as const

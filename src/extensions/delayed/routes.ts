@@ -19,7 +19,6 @@ export function delayedRoutes(port: DelayedPort): readonly HttpRoute[] {
     {
       method: 'GET',
       path: '/v1/delayed/:topic',
-      audience: 'anyone',
       needs: { operation: 'read', type: 'topic', by: 'topic' },
       group: 'Delayed',
       operation: 'listDelayed',
@@ -32,7 +31,6 @@ export function delayedRoutes(port: DelayedPort): readonly HttpRoute[] {
     {
       method: 'DELETE',
       path: '/v1/delayed/:topic/:schedule_id',
-      audience: 'machine',
       needs: { operation: 'write', type: 'topic', by: 'topic' },
       group: 'Delayed',
       operation: 'cancelDelayed',

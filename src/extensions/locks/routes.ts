@@ -21,7 +21,7 @@ interface AskBody {
   readonly wait_ms: number
 }
 
-const OF_ALL = { group: 'Locks', audience: 'anyone' } as const
+const OF_ALL = { group: 'Locks' } as const
 const USING = { operation: 'write', type: 'lock', by: 'name' } as const
 const LOOKING = { operation: 'describe', type: 'lock', by: 'name' } as const
 

@@ -53,7 +53,6 @@ export function checkRoute(limits: LocalLimits): HttpRoute {
   return {
     method: 'POST',
     path: '/v1/limit-checks',
-    audience: 'anyone',
     needs: { operation: 'write', type: 'limit', by: 'domain' },
     group: 'Limits',
     operation: 'checkLimits',

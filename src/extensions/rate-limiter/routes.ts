@@ -39,7 +39,6 @@ export function limiterRoutes(port: Port, limits: LocalLimits): readonly HttpRou
     {
       method: 'PUT',
       ...ofOne,
-      audience: 'machine',
       needs: { operation: 'alter', ...OF_DOMAIN },
       operation: 'putLimit',
       ...DOCS.putLimit,
@@ -51,7 +50,6 @@ export function limiterRoutes(port: Port, limits: LocalLimits): readonly HttpRou
     {
       method: 'DELETE',
       ...ofOne,
-      audience: 'machine',
       needs: { operation: 'delete', ...OF_DOMAIN },
       operation: 'deleteLimit',
       ...DOCS.deleteLimit,
@@ -63,7 +61,6 @@ export function limiterRoutes(port: Port, limits: LocalLimits): readonly HttpRou
       method: 'GET',
       path: '/v1/limits/:name/top',
       // Keys may be names and addresses of people.
-      audience: 'machine',
       needs: { operation: 'read', ...OF_DOMAIN },
       group: 'Limits',
       operation: 'getTopKeys',
@@ -83,7 +80,6 @@ export function limiterRoutes(port: Port, limits: LocalLimits): readonly HttpRou
 const OF_DOMAIN = { type: 'limit', by: 'domain' } as const
 const OF_ALL = {
   group: 'Limits',
-  audience: 'anyone',
   needs: { operation: 'describe', ...OF_DOMAIN },
   query: DOMAIN_QUERY,
   readsItself: true,

@@ -15,7 +15,6 @@ export function watchRoute(port: Port): HttpRoute {
   return {
     method: 'GET',
     path: '/v1/limits/watch',
-    audience: 'anyone',
     needs: { operation: 'describe', type: 'limit', by: 'domain' },
     waits: true,
     group: 'Limits',

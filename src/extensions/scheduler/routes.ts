@@ -43,7 +43,7 @@ interface GivenSchedules {
 }
 
 // Schedules have records in them, which may be private.
-const OF_ALL = { path: '/v1/schedules', group: 'Schedules', audience: 'machine' } as const
+const OF_ALL = { path: '/v1/schedules', group: 'Schedules' } as const
 /** For whoever has a schedule run, as it is. */
 export const RUNNING = { operation: 'write', type: 'schedule', by: 'id' } as const
 export const OF_ONE = {

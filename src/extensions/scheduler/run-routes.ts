@@ -36,7 +36,6 @@ export function runRoutes(schedules: Schedules): readonly HttpRoute[] {
       method: 'GET',
       path: '/v1/runs',
       group: 'Schedules',
-      audience: 'machine',
       needs: 'admission',
       operation: 'listRuns',
       ...DOCS.listRuns,

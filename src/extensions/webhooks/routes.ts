@@ -23,7 +23,7 @@ import type { Webhooks } from './webhooks.ts'
 const AT_A_TIME = 20
 
 // Webhooks name receivers, and headers that these know senders by.
-const OF_ALL = { path: '/v1/webhooks', group: 'Webhooks', audience: 'machine' } as const
+const OF_ALL = { path: '/v1/webhooks', group: 'Webhooks' } as const
 export const OF_ONE = {
   ...OF_ALL,
   path: `${OF_ALL.path}/:id`,

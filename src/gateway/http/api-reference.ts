@@ -40,7 +40,7 @@ const START = `SwaggerUIBundle({
 })
 `
 
-const PUBLIC = { method: 'GET', audience: 'anyone', needs: 'nothing', isPlain: true } as const
+const PUBLIC = { method: 'GET', needs: 'nothing', isPlain: true } as const
 
 /** The routes of the interactive API reference at `/docs`: a page that runs Swagger UI, and its assets. */
 export function apiReferenceRoutes(): readonly HttpRoute[] {

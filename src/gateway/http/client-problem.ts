@@ -1,3 +1,4 @@
+import { NOT_ALLOWED, problemOf } from '../../base/http-problem.ts'
 import type { HttpAnswer } from '../../base/http-route.ts'
 import { ClientError, KafkaError, RefusedError } from '../../client/client-error.ts'
 import { type ProblemName, problemAnswer } from './problem.ts'
@@ -12,12 +13,13 @@ const PROBLEM_OF_ERROR: Readonly<Record<string, ProblemName>> = {
   INVALID_TIMESTAMP: 'record-rejected',
   POLICY_VIOLATION: 'record-rejected',
   OFFSET_OUT_OF_RANGE: 'offset-out-of-range',
-  TOPIC_AUTHORIZATION_FAILED: 'record-rejected',
 }
 
 /** The problem that an error of the client is to whoever asks over HTTP. Any other error is thrown again. */
 export function clientProblem(error: unknown, more: object = {}): HttpAnswer {
   if (!(error instanceof ClientError)) throw error
+  if (error instanceof KafkaError && error.name.endsWith('_AUTHORIZATION_FAILED'))
+    return problemOf(NOT_ALLOWED, error.message, more)
   const answer = problemAnswer(nameOf(error), error.message, more)
   return answer.status === 503 ? { ...answer, headers: { 'retry-after': '1' } } : answer
 }

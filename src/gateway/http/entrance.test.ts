@@ -27,7 +27,6 @@ const ROUTES: readonly HttpRoute[] = [
   {
     method: 'GET',
     path: '/metrics',
-    audience: 'anyone',
     isPlain: true,
     needs: { operation: 'describe', type: 'cluster' },
     handle: () => jsonAnswer(200, { ok: true }),
@@ -35,14 +34,12 @@ const ROUTES: readonly HttpRoute[] = [
   {
     method: 'GET',
     path: '/topics/:topic',
-    audience: 'machine',
     needs: READING,
     handle: ({ principal }) => jsonAnswer(200, { to: principal.name }),
   },
   {
     method: 'GET',
     path: '/topics/:topic/watch',
-    audience: 'anyone',
     needs: READING,
     waits: true,
     handle: () => ({ status: 200, contentType: 'text/plain', body: pieces }),
@@ -50,7 +47,6 @@ const ROUTES: readonly HttpRoute[] = [
   {
     method: 'POST',
     path: '/copies',
-    audience: 'anyone',
     needs: 'admission',
     isDecidedOnce: true,
     needsToo: ({ body }) => [{ operation: 'write', type: 'topic', name: (body as { to: string }).to }],
@@ -195,7 +191,6 @@ it('ends what a client waits for soon after its key has', async () => {
   const waiting: HttpRoute = {
     method: 'GET',
     path: '/answers/:user',
-    audience: 'anyone',
     needs: 'admission',
     waits: true,
     handle: ({ aborted: gone, parameters }) =>

@@ -185,7 +185,7 @@ async function answer(
       return gone
     },
   }
-  return send(reply, await serve(route, asked, request.headers.host, logger))
+  return send(reply, await serve(route, asked, logger))
 }
 
 /** Fires when the connection is closed, or has been. */

@@ -73,7 +73,6 @@ export function healthRoutes(health: Health): readonly HttpRoute[] {
     {
       method: 'GET',
       path: '/health/live',
-      audience: 'anyone',
       needs: 'nothing',
       isPlain: true,
       operation: 'getLiveness',
@@ -94,7 +93,6 @@ export function healthRoutes(health: Health): readonly HttpRoute[] {
     {
       method: 'GET',
       path: '/health/ready',
-      audience: 'anyone',
       needs: 'nothing',
       isPlain: true,
       operation: 'getReadiness',
@@ -114,7 +112,6 @@ export function healthRoutes(health: Health): readonly HttpRoute[] {
     {
       method: 'GET',
       path: '/health/caught-up',
-      audience: 'anyone',
       needs: 'nothing',
       isPlain: true,
       operation: 'getCaughtUp',

@@ -18,14 +18,12 @@ beforeEach(async () => {
   routes.add(waits, {
     method: 'POST',
     path: '/',
-    audience: 'anyone',
     needs: 'admission',
     handle: () => jsonAnswer(200, {}),
   })
   routes.add({
     method: 'GET',
     path: '/',
-    audience: 'anyone',
     needs: 'admission',
     handle: () => jsonAnswer(200, {}),
   })
@@ -51,7 +49,6 @@ afterEach(async () => {
 const waits: HttpRoute = {
   method: 'GET',
   path: '/waits',
-  audience: 'anyone',
   needs: 'admission',
   waits: true,
   handle: ({ aborted }) =>

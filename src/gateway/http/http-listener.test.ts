@@ -25,7 +25,6 @@ const ROUTES: readonly HttpRoute[] = [
   {
     method: 'POST',
     path: '/echo/:name',
-    audience: 'anyone',
     needs: 'admission',
     handle: ({ body, parameters, query, clientHost }) =>
       jsonAnswer(200, { body: body ?? null, parameters, query, clientHost }),
@@ -33,14 +32,12 @@ const ROUTES: readonly HttpRoute[] = [
   {
     method: 'GET',
     path: '/private',
-    audience: 'machine',
     needs: 'admission',
     handle: () => jsonAnswer(200, { ok: true }),
   },
   {
     method: 'GET',
     path: '/refused',
-    audience: 'anyone',
     needs: 'admission',
     handle: () => {
       throw httpProblem('not-ready', 'come back later')
@@ -49,14 +46,12 @@ const ROUTES: readonly HttpRoute[] = [
   {
     method: 'GET',
     path: '/broken',
-    audience: 'anyone',
     needs: 'admission',
     handle: () => Promise.reject(new TypeError('the disk is on fire')),
   },
   {
     method: 'GET',
     path: '/stream',
-    audience: 'anyone',
     needs: 'admission',
     handle: () => ({ status: 200, contentType: 'text/plain', body: Readable.from(['a', 'b']) }),
   },
@@ -130,7 +125,6 @@ describe('a route', () => {
     const route: HttpRoute = {
       method: 'DELETE',
       path: '/it',
-      audience: 'anyone',
       needs: 'admission',
       handle: () => jsonAnswer(200, {}),
     }
@@ -170,7 +164,6 @@ describe('a route', () => {
     const route: HttpRoute = {
       method: 'GET',
       path: '/',
-      audience: 'anyone',
       needs: 'admission',
       handle: () => {
         throw new AssertionError('impossible')
@@ -189,14 +182,14 @@ describe('a route', () => {
     }
   })
 
-  it('of this machine is not served to a page that has a name for it', async () => {
-    const url = await open()
+  it('is served only under an IP address or an allowed host name', async () => {
+    const url = await open({ hostNames: ['Millrace', '*.svc'] })
     const get = (host: string) =>
       exchange(url, `GET /private HTTP/1.1\r\nhost: ${host}\r\nconnection: close\r\n\r\n`)
-    expect(await get('localhost:1')).toMatch(/^HTTP\/1.1 200 /)
-    expect(await get('127.0.0.1')).toMatch(/^HTTP\/1.1 200 /)
-    expect(await get('evil.example')).toMatch(/^HTTP\/1.1 403 /)
-    expect(await get('evil.example')).toContain('urn:millrace:problem:localhost-only')
+    for (const host of ['localhost:1', '127.0.0.1', 'millrace:9644', 'MILLRACE.', 'a.b.svc:1'])
+      expect(await get(host)).toMatch(/^HTTP\/1.1 200 /)
+    for (const host of ['evil.example', 'millrace.evil.example', 'evilsvc', '127.0.0.1.evil.example'])
+      expect(await get(host)).toMatch(/^HTTP\/1.1 403 .*problem:host-not-allowed/s)
   })
 })
 
@@ -225,7 +218,6 @@ describe('requests that wait', () => {
     const waits: HttpRoute = {
       method: 'GET',
       path: '/waits',
-      audience: 'anyone',
       needs: 'admission',
       waits: true,
       handle: ({ aborted }) =>
@@ -296,7 +288,6 @@ describe('a listener that closes', () => {
     const never: HttpRoute = {
       method: 'GET',
       path: '/never',
-      audience: 'anyone',
       needs: 'admission',
       handle: ({ aborted }) => {
         asked()
@@ -322,7 +313,6 @@ it('serves the requests of one turn of the event loop together', async () => {
   const route: HttpRoute = {
     method: 'GET',
     path: '/noted',
-    audience: 'anyone',
     needs: 'admission',
     query: { n: {} },
     handle,

@@ -8,12 +8,12 @@ import type { HttpAnswer, HttpRoute } from '../../base/http-route.ts'
 import type { Logger } from '../../base/logger.ts'
 import { plainHost } from '../../base/plain-host.ts'
 import { type Entry, rightsOf, sightOf } from '../../base/rights.ts'
+import { BrowserCheck } from './browser-check.ts'
 import { EndedLogins } from './ended-logins.ts'
 import { Entrance } from './entrance.ts'
 import type { Framework } from './framework.ts'
 import { HttpConnections } from './http-connections.ts'
 import type { HttpRoutes } from './http-routes.ts'
-import { foreignOrigin } from './origin.ts'
 import { problemAnswer } from './problem.ts'
 import { failed, serve } from './serving.ts'
 
@@ -39,6 +39,8 @@ export interface HttpListenerOptions {
   /** TLS, which is closed with the listener; null or none: what clients say is not encrypted. */
   readonly encryption?: Encryption | null
   readonly entry: Entry
+  /** The names that an unauthenticated client may use in the Host header: see `BrowserCheck`. */
+  readonly hostNames?: readonly string[]
 }
 
 const KEEP_ALIVE_MS = 75_000
@@ -54,6 +56,7 @@ export class HttpListener {
   readonly #plain: ReadonlyMap<string, HttpRoute>
   readonly #connections: HttpConnections
   readonly #entrance: Entrance
+  readonly #browserCheck: BrowserCheck
   readonly #endedLogins: EndedLogins
   /** Requests of this turn of the event loop. */
   #arrived: (readonly [IncomingMessage, ServerResponse])[] = []
@@ -77,6 +80,9 @@ export class HttpListener {
     )
     this.#connections = new HttpConnections(options.connectionsMax)
     this.#entrance = new Entrance(options.entry)
+    // A browser sends no credentials for a rebound name, and rejects the broker's certificate for it.
+    const isRebindable = options.entry.authenticator === null && !options.encryption
+    this.#browserCheck = new BrowserCheck(isRebindable ? (options.hostNames ?? []) : ['*'])
     this.#endedLogins = new EndedLogins(options.environment, this.#entrance, () =>
       this.#connections.unanswered(),
     )
@@ -189,10 +195,7 @@ export class HttpListener {
     if (this.#isClosing) endConnection(response)
     const { headers, method, url = '/' } = request
     const route = method === 'GET' || method === 'HEAD' ? this.#plain.get(url.split('?', 1)[0]!) : undefined
-    const refusal =
-      route === undefined
-        ? foreignOrigin(headers.origin, headers.host, this.#options.entry.authenticator !== null)
-        : null
+    const refusal = route === undefined ? this.#browserCheck.check(headers) : null
     if (refusal !== null) {
       send(response, refusal)
       return
@@ -236,7 +239,7 @@ export class HttpListener {
     const { authorizer } = this.#options.entry
     const rights = { may: rightsOf(authorizer, caller), sees: sightOf(authorizer, caller) }
     const asked = { ...caller, ...rights, parameters: {}, query: {}, body: undefined, aborted: gone.signal }
-    send(response, await serve(route, asked, request.headers.host, this.#options.logger))
+    send(response, await serve(route, asked, this.#options.logger))
   }
 
   async #serveLater(request: IncomingMessage, response: ServerResponse): Promise<void> {

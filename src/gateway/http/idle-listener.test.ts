@@ -14,8 +14,8 @@ afterEach(async () => {
 async function open(port = 0): Promise<IdleListener> {
   const routes = new HttpRoutes()
   const handle = () => jsonAnswer(200, { ok: true })
-  routes.add({ method: 'GET', path: '/plain', audience: 'anyone', needs: 'admission', isPlain: true, handle })
-  routes.add({ method: 'GET', path: '/other', audience: 'machine', needs: 'admission', handle })
+  routes.add({ method: 'GET', path: '/plain', needs: 'admission', isPlain: true, handle })
+  routes.add({ method: 'GET', path: '/other', needs: 'admission', handle })
   const listener = await IdleListener.open({
     host: '127.0.0.1',
     port,

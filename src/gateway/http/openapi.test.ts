@@ -7,7 +7,6 @@ const request = httpRequest()
 const route: HttpRoute = {
   method: 'PUT',
   path: '/things/:name',
-  audience: 'anyone',
   needs: 'admission',
   summary: 'Store a thing',
   example: { parameters: { name: 'a' }, request: { size: 1, title: 'not a schema name' } },

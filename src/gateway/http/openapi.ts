@@ -44,7 +44,6 @@ export function openApiRoute(routes: Iterable<HttpRoute>): HttpRoute {
   return {
     method: 'GET',
     path: '/openapi.json',
-    audience: 'anyone',
     needs: 'nothing',
     isPlain: true,
     operation: 'getOpenApi',

@@ -11,7 +11,6 @@ const routes = new HttpRoutes()
 const plain: HttpRoute = {
   method: 'GET',
   path: '/plain',
-  audience: 'anyone',
   needs: 'admission',
   isPlain: true,
   handle,

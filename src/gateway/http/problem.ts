@@ -15,7 +15,7 @@ export type ProblemName =
   | 'not-found'
   | 'not-ready'
   | 'offset-out-of-range'
-  | 'localhost-only'
+  | 'host-not-allowed'
   | 'profile-running'
   | 'record-rejected'
   | 'shutting-down'
@@ -37,7 +37,7 @@ const PROBLEMS: { readonly [Name in ProblemName]: readonly [status: number, titl
   'not-found': [404, 'Not found'],
   'not-ready': [503, 'Broker not ready'],
   'offset-out-of-range': [416, 'Offset out of range'],
-  'localhost-only': [403, 'Endpoint restricted to localhost'],
+  'host-not-allowed': [403, 'Host name not allowed'],
   'profile-running': [409, 'Profile already in progress'],
   'record-rejected': [422, 'Record rejected by the topic'],
   'shutting-down': [503, 'Broker shutting down'],

@@ -10,7 +10,7 @@ import { Profiler } from './profiler.ts'
 
 function rig() {
   const environment = new ManualEnvironment()
-  const routes = profileRoutes(new Profiler(environment), false)
+  const routes = profileRoutes(new Profiler(environment))
   const ask = async (name: string, more: Partial<HttpRequest> = {}): Promise<HttpAnswer> => {
     const route = routes.find(({ path }) => path === `/debug/profile/${name}`)!
     return await route.handle(httpRequest(more))
@@ -74,16 +74,10 @@ test('a heap snapshot is a stream', async () => {
 })
 
 test('a broker whose HTTP listener nobody has asked for takes no profiles', async () => {
-  const answers = profileRoutes(null, false).map(({ handle }) => handle(httpRequest()))
+  const answers = profileRoutes(null).map(({ handle }) => handle(httpRequest()))
   for (const answer of await Promise.all(answers))
     expect(JSON.parse(String(answer.body))).toMatchObject({
       status: 403,
       detail: expect.stringContaining('--http'),
     })
-})
-
-test('profiles are for this machine unless everybody may have them', () => {
-  const profiler = new Profiler(new ManualEnvironment())
-  expect(profileRoutes(profiler, false).map(({ audience }) => audience)).toEqual(Array(3).fill('machine'))
-  expect(profileRoutes(profiler, true).map(({ audience }) => audience)).toEqual(Array(3).fill('anyone'))
 })

@@ -41,13 +41,11 @@ const DOCS = {
 
 type ProfileHandler = (profiler: Profiler, request: HttpRequest) => HttpAnswer | Promise<HttpAnswer>
 
-/** The routes `/debug/profile/...`: for this machine only, unless everybody may. Without a profiler they say how to get one. */
-export function profileRoutes(profiler: Profiler | null, isForEverybody: boolean): readonly HttpRoute[] {
-  const audience = isForEverybody ? 'anyone' : 'machine'
+/** The routes `/debug/profile/...`. Without a profiler, they return an error that explains how to enable one. */
+export function profileRoutes(profiler: Profiler | null): readonly HttpRoute[] {
   const route = (name: keyof typeof DOCS, handle: ProfileHandler): HttpRoute => ({
     method: 'GET',
     path: `/debug/profile/${name}`,
-    audience,
     // There are secrets in the memory of a broker.
     needs: { operation: 'alter', type: 'cluster' },
     ...DOCS[name],

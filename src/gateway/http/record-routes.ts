@@ -56,9 +56,9 @@ const DOCS = {
   },
 }
 
-/** The routes `/v1/topics/…/records`: for this machine only, unless everybody may. */
-export function recordRoutes(records: RecordAccess, isForEverybody: boolean): readonly HttpRoute[] {
-  const ofRecords = { audience: isForEverybody ? 'anyone' : 'machine', group: 'Records' } as const
+/** The routes `/v1/topics/…/records`. */
+export function recordRoutes(records: RecordAccess): readonly HttpRoute[] {
+  const ofRecords = { group: 'Records' } as const
   const reading = { ...ofRecords, needs: { operation: 'read', type: 'topic', by: 'topic' } } as const
   return [
     {

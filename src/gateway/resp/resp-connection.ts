@@ -5,7 +5,7 @@ import type { ByteAccount } from '../../base/byte-account.ts'
 import { type DirectReader, readDirectly } from '../../base/direct-read.ts'
 import type { LogThrottle } from '../../base/log-throttle.ts'
 import { faultFields } from '../../base/logger.ts'
-import { isLoopback, plainHost } from '../../base/plain-host.ts'
+import { plainHost } from '../../base/plain-host.ts'
 import { type RespValue, respError } from '../../base/resp-command.ts'
 import type { Entry } from '../../base/rights.ts'
 import { type CommandReader, FAULT, MORE } from './command-reader.ts'
@@ -27,9 +27,6 @@ const LOGIN_MS_MAX = 10_000
 const LINGER_MS_MAX = 5_000
 
 const OVERLOADED = respError('BUSY the broker has too many Redis commands in progress; try again')
-const ELSEWHERE = respError(
-  'NOPERM this command requires an authenticated user or a connection from localhost',
-)
 const FAILED = respError('ERR internal error while running the command; see the broker log for details')
 
 /** The parts that the connections of one listener share. */
@@ -68,7 +65,6 @@ export class RespConnection implements RespClient, DirectReader {
   name = ''
   library = ''
   libraryVersion = ''
-  readonly #isOnThisMachine: boolean
   readonly #socket: Socket
   readonly #setting: RespSetting
   readonly #onClosed: (connection: RespConnection) => void
@@ -104,7 +100,6 @@ export class RespConnection implements RespClient, DirectReader {
     const host = plainHost(accepted.remoteAddress)
     this.address = `${host}:${accepted.remotePort ?? 0}`
     this.login = new RespLogin(setting.entry, host, principal)
-    this.#isOnThisMachine = isLoopback(host)
     this.#activeMs = nowMs
     this.#admittedMs = nowMs
     this.#setting = setting
@@ -245,10 +240,9 @@ export class RespConnection implements RespClient, DirectReader {
     const { commands, reader, underWay, underWayMax } = this.#setting
     const command = commands.find(reader.name, reader.count)
     if ('sign' in command) return command
-    const { isForThisMachine, isForEverybody, needs } = command
+    const { isForEverybody, needs } = command
     const fault = isForEverybody === true ? null : this.login.fault
     if (fault !== null) return fault
-    if (isForThisMachine === true && !this.#isOnThisMachine && !this.login.isKnown) return ELSEWHERE
     if (underWay >= underWayMax) return OVERLOADED
     try {
       const refusal = needs === 'nothing' ? null : this.login.refusalOf(() => needs(reader))

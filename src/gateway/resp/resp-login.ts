@@ -41,7 +41,6 @@ export class RespLogin implements Caller {
     return this.#principal
   }
 
-  /** Its rights count, and not the machine on which it is. */
   get isKnown(): boolean {
     return this.#principal !== ANONYMOUS
   }

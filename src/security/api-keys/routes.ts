@@ -23,7 +23,7 @@ interface NewKey {
 }
 
 // Everybody has a say about their own keys, and about those of others with rights on the cluster.
-const OF_ALL = { path: '/v1/api-keys', group: 'Access', audience: 'machine', needs: 'admission' } as const
+const OF_ALL = { path: '/v1/api-keys', group: 'Access', needs: 'admission' } as const
 
 /** The API keys of a broker. */
 export interface KeyBook {

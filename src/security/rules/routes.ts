@@ -38,7 +38,7 @@ export interface AccessBooks {
 
 type Act = (books: AccessBooks, request: HttpRequest) => Promise<HttpAnswer>
 
-const OF_ALL = { group: 'Access', audience: 'machine' } as const
+const OF_ALL = { group: 'Access' } as const
 const TO_SEE = { ...OF_ALL, needs: { operation: 'describe', type: 'cluster' } } as const
 const TO_CHANGE = { ...OF_ALL, needs: { operation: 'alter', type: 'cluster' }, notesChanges: true } as const
 

@@ -26,7 +26,6 @@ export function recountRoute(port: Port): HttpRoute {
   return {
     method: 'GET',
     path: '/v1/counter-namespaces/:namespace/recount',
-    audience: 'machine',
     needs: { operation: 'read', type: 'counter', by: 'namespace' },
     waits: true,
     readsItself: true,

@@ -65,7 +65,6 @@ export function counterCommands(port: CounterPort): readonly RespCommand[] {
       usage: 'key ...',
       summary: 'Deletes counters and returns the number deleted',
       needs: rightsOnKeys('delete'),
-      isForThisMachine: true,
       handle: (call) => counters.count(call, 'delete'),
     },
     ...lifetimeCommands(counters),

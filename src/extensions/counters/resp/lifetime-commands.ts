@@ -19,7 +19,6 @@ export function lifetimeCommands(counters: AskedCounters): readonly RespCommand[
       summary:
         'Sets the expiration time of a counter in seconds; returns 1, or 0 if the counter does not exist',
       needs: DELETING,
-      isForThisMachine: true,
       handle(call) {
         const counter = counters.counterOf(call, 0)
         const seconds = call.integer(1)
@@ -34,7 +33,6 @@ export function lifetimeCommands(counters: AskedCounters): readonly RespCommand[
       usage: 'key',
       summary: 'Removes the expiration time of a counter; returns 1 if it had one, otherwise 0',
       needs: DELETING,
-      isForThisMachine: true,
       handle(call) {
         const counter = counters.counterOf(call, 0)
         if ('sign' in counter) return counter

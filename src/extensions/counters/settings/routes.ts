@@ -23,7 +23,6 @@ export function settingsRoutes(port: Port): readonly HttpRoute[] {
     path: '/v1/counter-namespaces/:namespace',
     parameters: NAMESPACE_PARAMETER,
     group: 'Counters',
-    audience: 'machine',
     needs: { operation: 'alter', type: 'counter', by: 'namespace' },
     readsItself: true,
     isVersioned: true,
@@ -32,7 +31,6 @@ export function settingsRoutes(port: Port): readonly HttpRoute[] {
     {
       method: 'GET',
       ...route,
-      audience: 'anyone',
       needs: { operation: 'describe', type: 'counter', by: 'namespace' },
       operation: 'getCounterSettings',
       ...DOCS.getCounterSettings,

@@ -121,7 +121,6 @@ export function rlsRoute(limits: LocalLimits): HttpRoute {
   return {
     method: 'POST',
     path: '/json',
-    audience: 'anyone',
     needs: 'admission',
     needsToo: ({ body }) => [{ operation: 'write', type: 'limit', name: (body as RequestBody).domain ?? '' }],
     group: 'Limits',

@@ -22,7 +22,6 @@ interface TakeBody {
 const ID_BYTES = 12
 const OF_RUN = {
   group: 'Schedules',
-  audience: 'anyone',
   needs: 'admission',
   parameters: RUN_PARAMETERS,
 } as const
@@ -34,7 +33,6 @@ export function workRoutes(schedules: Schedules): readonly HttpRoute[] {
       method: 'POST',
       path: '/v1/workers/:worker/take',
       group: 'Schedules',
-      audience: 'anyone',
       needs: { operation: 'read', type: 'group', by: 'worker' },
       operation: 'takeRun',
       ...DOCS.takeRun,
