@@ -191,7 +191,7 @@ it('doctor tells what strangers could use or read of a broker', async () => {
     expect.stringMatching(/^bites listener SASL_SSL accepts remote connections without authentication/),
     expect.stringMatching(/^bites listener HTTP accepts remote connections without authentication/),
   ])
-  expect(told({ [map]: 'SASL_SSL:SASL_PLAINTEXT,PEER:SSL' })).toEqual([
+  expect(told({ [map]: 'SASL_SSL:SASL_PLAINTEXT,HTTP:SASL_SSL,PEER:SSL' })).toEqual([
     expect.stringMatching(/^advice listener SASL_SSL is not encrypted/),
   ])
   expect(told({}, Date.now() + 780 * DAY_MS)).toEqual([

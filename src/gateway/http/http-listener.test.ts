@@ -249,7 +249,7 @@ describe('what is not served', () => {
     expect(await problemOf(wrongMethod)).toMatchObject({ status: 405 })
     for (const method of ['QUERY', 'OPTIONS', 'PROPFIND'])
       expect(
-        await exchange(url, `${method} /private HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n`),
+        await exchange(url, `${method} /private HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n`),
       ).toMatch(/^HTTP\/1.1 405 .*\r\nallow: GET\r\n/is)
     const asText = { method: 'PUT', body: 'text', headers: { 'content-type': 'text/plain' } }
     expect(await problemOf(await fetch(`${url}/private`, asText))).toMatchObject({ status: 405 })
