@@ -1,3 +1,4 @@
+import { SECRETS_KEY_NAME } from '../src/base/keyring.ts'
 import { formatHostAndPort, hostAndPortOf, isLoopback } from '../src/broker/options/host-and-port.ts'
 import type { Address } from '../src/client/address.ts'
 import { saltPassword, scramKeysOf } from '../src/protocol/scram/keys.ts'
@@ -85,6 +86,9 @@ ssl.truststore.location=${directory}/ca.pem
 listener.name.peer.ssl.client.auth=required
 listener.name.peer.ssl.principal.mapping.rules=RULE:^CN=(broker-[0-9]+)$/$1/
 listener.name.rls.ssl.client.auth=required
+
+# Encrypts stored secrets. Every broker needs the same file. Backups do not contain it, so keep a copy.
+secrets.key.file=${directory}/${SECRETS_KEY_NAME}
 
 # Users need ACLs (see millrace acl). The super user ${ADMIN} has full access.
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer

@@ -2,6 +2,7 @@ import { isIP } from 'node:net'
 import { join, relative } from 'node:path'
 import { type Command, InvalidArgumentError } from 'commander'
 import { jaasOptions } from '../../src/base/jaas-options.ts'
+import { formatKeyFile, SECRETS_KEY_BYTES, SECRETS_KEY_NAME } from '../../src/base/keyring.ts'
 import { parseProperties } from '../../src/broker/options/properties.ts'
 import { knownHosts, makeCertificates } from '../broker-certificates.ts'
 import { clientFiles } from '../client-files.ts'
@@ -47,6 +48,9 @@ async function securityInit(
   const firstUsers = await makeAdmin(io, files, broker, settings.get('security.bootstrap.users'))
   const join = number === 1 ? null : (settings.get('peer.advertised.listener') ?? null)
   const { directory } = files
+  // An existing cluster already has a key. A new one would differ from it.
+  if (settings.size === 0)
+    files.make(SECRETS_KEY_NAME, formatKeyFile([io.environment.randomBytes(SECRETS_KEY_BYTES)]))
   files.make(brokerFile(number, 'properties'), brokerProperties({ directory, broker, firstUsers, join }))
   for (const path of files.made) await io.out(json ? `${JSON.stringify({ file: path })}\n` : `${path}\n`)
   if (files.made.length === 0) io.note('all certificates and config files already exist; nothing was changed')

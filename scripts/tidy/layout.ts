@@ -192,7 +192,7 @@ export const EDGES: readonly Edge[] = [
   },
   { files: ['src/base/own-host.ts'], modules: ['node:dgram'] },
   { files: ['src/base/channel-binding.ts', 'src/base/encryption.ts'], modules: ['node:net', 'node:tls'] },
-  { files: ['src/broker/peers/proof.ts'], modules: ['node:crypto'] },
+  { files: ['src/base/keyring.ts', 'src/broker/peers/proof.ts'], modules: ['node:crypto'] },
   {
     files: ['src/protocol/compression*.ts'],
     modules: ['node:module', 'node:zlib'],

@@ -1,3 +1,4 @@
+import { Keyring } from '../../src/base/keyring.ts'
 import { silentLogger } from '../../src/base/logger.ts'
 import { WebhookWorker } from '../../src/extensions/webhooks/delivery/worker.ts'
 import { WebhookMachine } from '../../src/extensions/webhooks/machine.ts'
@@ -119,6 +120,7 @@ export class LedMachine {
       submit: (command) => this.#submit(process, command),
       ...this.#topics.seenBy(process),
       sender: this.#receivers.reachedBy(process, () => process !== this.process || this.#worker === null),
+      keyring: new Keyring(),
       environment: process,
       logger: silentLogger,
     })

@@ -1,4 +1,5 @@
 import { ManualEnvironment } from '../../src/base/environment.ts'
+import { Keyring } from '../../src/base/keyring.ts'
 import { silentLogger } from '../../src/base/logger.ts'
 import type { Uuid } from '../../src/base/uuid.ts'
 import { WebhookWorker } from '../../src/extensions/webhooks/delivery/worker.ts'
@@ -145,6 +146,7 @@ async function served(machine: WebhookMachine): Promise<ReadonlyMap<string, Read
       passBarrier: async () => true,
       makeTopic() {},
     },
+    keyring: new Keyring(),
     sender: {
       async send({ url, headers }) {
         const id = headers['webhook-id'] ?? ''

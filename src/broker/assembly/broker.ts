@@ -1,3 +1,4 @@
+import type { Keyring } from '../../base/keyring.ts'
 import { encryptedNetwork } from '../../base/node-network.ts'
 import { SYSTEMS } from '../../extensions/systems.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
@@ -43,6 +44,7 @@ import type { Observation } from './observation.ts'
 import { ownSender, type SendingSettings } from './own-sender.ts'
 import { openQuotas, type Quotas } from './quotas.ts'
 import { tellRecoveries } from './recovery-notes.ts'
+import { SecretsKey } from './secrets-key.ts'
 import { Security } from './security.ts'
 import { type BrokerServices, createBrokerDispatcher } from './served-apis.ts'
 import type { Systems } from './systems.ts'
@@ -345,14 +347,15 @@ async function compose(
   const { producerIds } = coordinators
   const security = await openSecurity(settings, { metadata, registry, producerIds, calls })
   const own = { metadata, registry, localTopics, batchThreads, calls, quotas: quotas.clients, security }
-  const health = new BrokerHealth({ ...settings, ...cluster, ...coordinators, registry, metadata, claims })
+  const secretsKey = await SecretsKey.open(settings, metadata, cluster.member?.peers ?? null)
+  const health = new BrokerHealth({ ...settings, ...cluster, ...coordinators, ...own, claims, secretsKey })
   const services = {
     health,
     ...own,
     ...coordinators,
     ...clusterServices(cluster.member, registry, environment),
   }
-  const systems = await openSystems(settings, services)
+  const systems = await openSystems(settings, services, secretsKey.keyring)
   if (systems !== null) registry.forgetBefore = (partition, offset) => systems.forgetBefore(partition, offset)
   for (const { tokensOf } of settings.systems ?? []) if (tokensOf !== null) registry.tokensOf = tokensOf
   const dispatcher = createBrokerDispatcher(settings, { ...services, systems }, observation !== null)
@@ -428,11 +431,12 @@ function clusterServices(
 async function openSystems(
   settings: SendingSettings,
   services: Omit<BrokerServices, 'systems'> & { readonly calls: LeaderCalls | null },
+  keyring: Keyring,
 ): Promise<Systems | null> {
   const { systems = [], sender, environment, logger } = settings
   if (systems.length === 0) return null
   const { Systems } = await import('./systems.ts')
   const { fileSystem = nodeFileSystem, options } = settings
   const momentFile = { fileSystem, path: `${options.dataDirectory}/${MOMENTS_NAME}` }
-  return Systems.open(systems, { ...services, sender, environment, logger, momentFile })
+  return Systems.open(systems, { ...services, sender, keyring, environment, logger, momentFile })
 }

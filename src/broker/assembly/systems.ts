@@ -1,4 +1,5 @@
 import type { HttpSender } from '../../base/http-sender.ts'
+import type { Keyring } from '../../base/keyring.ts'
 import { partitionOfKey } from '../../client/partitioner.ts'
 import { MOMENT_BLOCK_BYTES } from '../../machine/moments/moment-blocks.ts'
 import { MomentService } from '../../machine/moments/moment-service.ts'
@@ -34,6 +35,7 @@ export interface SystemHosting extends SourceSurroundings, SourceLeaders {
   readonly producerIds: ProducerIdBlocks
   /** Closed with the systems. */
   readonly sender: HttpSender
+  readonly keyring: Keyring
   /** The file to which moments that are far away are moved out of memory. */
   readonly momentFile: { readonly fileSystem: FileSystem; readonly path: string }
 }
@@ -108,6 +110,7 @@ export class Systems {
       lookups: lookups.of(system),
       tokensOf: (lock) => registry.tokensOf(lock),
       sender,
+      keyring: hosting.keyring,
       environment,
       logger,
       batchBytesMax: SYSTEM_BATCH_BYTES_MAX,

@@ -28,6 +28,7 @@ interface HealthParts {
   /** Null on a broker without a peer listener. */
   readonly member: ClusterMember | null
   readonly claims: ClaimReceiver | null
+  readonly secretsKey: { readonly problem: string | null }
 }
 
 /**
@@ -57,6 +58,7 @@ export class BrokerHealth {
     ])
     const isController = registry.ownPartition(METADATA_TOPIC)!.replica.isLed
     const clockProblem = clock.problem
+    const keyProblem = this.#parts.secretsKey.problem
     const conflict = claims?.conflict ?? null
     const problems = [
       ...listed('disconnected', 'no direct connection to brokers', this.#disconnected()),
@@ -73,6 +75,7 @@ export class BrokerHealth {
         hanging.map(({ partition, firstOffset }) => `${nameOf(partition)} at offset ${firstOffset}`),
       ),
       ...(clockProblem === null ? [] : [{ kind: 'clock', message: clockProblem }]),
+      ...(keyProblem === null ? [] : [{ kind: 'secrets-key', message: keyProblem }]),
       ...(conflict === null ? [] : [{ kind: 'address-conflict', message: describeConflict(conflict) }]),
       ...(isController ? [...this.#replicaCounts(), ...this.#quorum()] : []),
     ]

@@ -51,6 +51,11 @@ export const securityOptions = {
     'Java class that builds the principal of a connection.',
     { dynamic: true, accepted: JVM },
   ),
+  'secrets.key.file': string(
+    null,
+    'Path of the key file that encrypts stored secrets, such as the credentials of webhooks. All brokers need the same file, and backups do not contain it. When unset, the broker uses secrets.key in its data directory. A missing file is copied from another broker, or created if no broker has one.',
+    { own: true },
+  ),
   'security.bootstrap.users': password(
     null,
     'Initial users, created once when a cluster starts without any. A semicolon-separated list of NAME=MECHANISM:KEYS that contains SCRAM keys, not passwords. `millrace security init` generates it.',

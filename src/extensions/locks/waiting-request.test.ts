@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { httpRequest } from '../../../test/support/http-request.ts'
 import { advanceUntilSettled, promisesSettled } from '../../../test/support/turns.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
+import { Keyring } from '../../base/keyring.ts'
 import type { LockCommand, LockReply } from './lock-command.ts'
 import { Locks } from './locks.ts'
 
@@ -21,6 +22,7 @@ function waiting() {
     isUnused: async () => false,
     sourceTopics: null,
     sender: null,
+    keyring: new Keyring(),
     query: () => new Promise(() => {}),
   })
   const client = new AbortController()

@@ -3,6 +3,7 @@ import type { Fence, TokensOf } from '../../base/fence.ts'
 import { ProblemError } from '../../base/http-problem.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import type { IdempotencyKey } from '../../base/idempotency-key.ts'
+import type { Keyring } from '../../base/keyring.ts'
 import type { Logger } from '../../base/logger.ts'
 import { leastNumberIn } from '../../base/skipped-terms.ts'
 import type { Uuid } from '../../base/uuid.ts'
@@ -65,6 +66,7 @@ interface SystemHostOptions<Command, Event, Reply, Query> {
   /** These must be there where there are workers. */
   readonly sourceTopics?: SourceTopics
   readonly sender?: HttpSender
+  readonly keyring?: Keyring
   readonly routeOf: RouteOf
   readonly targets: EffectTargets
   /** Resolves to whether a topic has been deleted, or to null if that cannot be confirmed now. See `ReadBarrier.isAbsent`. */
@@ -219,6 +221,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
       sourceTopics: sourceTopics!,
       lookups: lookups!,
       sender: sender!,
+      keyring: this.#options.keyring!,
       environment,
       logger,
     })

@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
+import type { Keyring } from '../../base/keyring.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Refused } from '../answers.ts'
 import type { RecordLookups } from './record-lookups.ts'
@@ -12,6 +13,7 @@ export interface WorkerSurroundings<Command, Reply> {
   readonly sourceTopics: SourceTopics
   readonly lookups: RecordLookups
   readonly sender: HttpSender
+  readonly keyring: Keyring
   readonly environment: Environment
   readonly logger: Logger
 }

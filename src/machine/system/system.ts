@@ -4,6 +4,7 @@ import type { GrpcMethod } from '../../base/grpc-method.ts'
 import type { HttpRequest, HttpRoute } from '../../base/http-route.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import type { IdempotencyKey } from '../../base/idempotency-key.ts'
+import { Keyring } from '../../base/keyring.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { RespCommand } from '../../base/resp-command.ts'
 import type { Uuid } from '../../base/uuid.ts'
@@ -155,6 +156,7 @@ export class SystemPort<Command, Reply, Query = never> {
   #host: SystemAsked<Command, Reply, Query> | null = null
   #sourceTopics: SourceTopics | null = null
   #sender: HttpSender | null = null
+  #keyring = new Keyring()
 
   /**
    * Has a command decided by the machine that answers for `key`. Resolves when what came of it is committed. Where it comes of an HTTP
@@ -203,14 +205,20 @@ export class SystemPort<Command, Reply, Query = never> {
     return this.#sender
   }
 
+  /** Encrypts secrets before they are submitted. It has no keys until the service is hosted. */
+  get keyring(): Keyring {
+    return this.#keyring
+  }
+
   /** Attaches the host that answers from now on, and what it has around it. */
   attach(
     host: SystemAsked<Command, Reply, Query>,
-    around: Partial<Pick<SystemSurroundings, 'sourceTopics' | 'sender'>> = {},
+    around: Partial<Pick<SystemSurroundings, 'sourceTopics' | 'sender' | 'keyring'>> = {},
   ): void {
     this.#host = host
     this.#sourceTopics = around.sourceTopics ?? null
     this.#sender = around.sender ?? null
+    this.#keyring = around.keyring ?? this.#keyring
   }
 }
 
@@ -218,7 +226,7 @@ export class SystemPort<Command, Reply, Query = never> {
 export interface RoutePort<Command, Reply, Query = never>
   extends Pick<
     SystemPort<Command, Reply, Query>,
-    'query' | 'isUnused' | 'sourceTopics' | 'environment' | 'sender'
+    'query' | 'isUnused' | 'sourceTopics' | 'environment' | 'sender' | 'keyring'
   > {
   /** See SystemPort.submit. A request submits one command for a key. null: there is no request. */
   submit(
@@ -257,6 +265,7 @@ interface SystemSurroundings {
   readonly tokensOf: TokensOf
   /** For requests to the outside. */
   readonly sender: HttpSender
+  readonly keyring: Keyring
   readonly environment: Environment
   readonly logger: Logger
   readonly batchBytesMax: number

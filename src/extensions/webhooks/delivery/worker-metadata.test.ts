@@ -2,6 +2,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { systemNow } from '../../../../test/support/system-now.ts'
 import { promisesSettled } from '../../../../test/support/turns.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
+import { Keyring } from '../../../base/keyring.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { SourceTopic } from '../../../machine/system/source-topics.ts'
@@ -44,6 +45,7 @@ it.each<[string, SourceTopic | null, boolean, boolean]>([
   const configOf = () => topic && { isCounted: false, delayedTarget: null }
   const worker = new WebhookWorker(machine.book, {
     ...{ submit, environment, logger: silentLogger, sender: {} as never },
+    keyring: new Keyring(),
     sourceTopics: {
       find: () => topic,
       passBarrier,

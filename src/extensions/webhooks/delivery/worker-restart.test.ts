@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { until } from '../../../../test/support/turns.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import type { HttpSender } from '../../../base/http-sender.ts'
+import { Keyring } from '../../../base/keyring.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { partitionKey } from '../../../machine/system/outbox.ts'
@@ -65,6 +66,7 @@ function workerOf(
       configOf: () => null,
       makeTopic() {},
     },
+    keyring: new Keyring(),
     sender: {
       async send({ body }) {
         sent.push(Number(body))
