@@ -174,7 +174,7 @@ export class LedMachine {
       routeOf: (topic, record) => this.#routeOf(topic, record),
       principal: null,
       isKept: () => false,
-      owedBytes: 0,
+      isBlocked: () => false,
       positionOf: () => null,
       positionsOf: () => null,
     }

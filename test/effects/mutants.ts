@@ -154,11 +154,12 @@ export const MUTANTS: readonly Mutant[] = [
     'if (false)',
   ),
   mutant('a checkpoint leaves out how far sources were taken', SHELL, 'of this.inbox.checkpoint()', 'of []'),
+  mutant('what comes again under its key is decided again', ANSWERS, 'this.#kept.set(id, kept)', 'void kept'),
   mutant(
-    'what comes again under its key is decided again',
+    'idempotency keys are shared between users',
     ANSWERS,
-    'this.#kept.set(event.key, event)',
-    'void event',
+    'function idOf({ user, key }) {',
+    'function idOf({ user, key }) { return key;',
   ),
   mutant(
     'a checkpoint leaves out the answers that are kept',

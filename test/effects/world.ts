@@ -60,6 +60,7 @@ const MACHINES = 2
 const BROKERS = 3
 /** The most times that a client sends a command. */
 const ASKED_MAX = 4
+const USERS = 32
 const SEQUENCES = 2 ** 31
 /** A digest is never cut into parts. */
 const DIGEST_BATCH_BYTES = 2_200
@@ -232,16 +233,23 @@ export class World {
       if (to !== word) void host.submit(word, { kind: 'move', word, to })
     } else {
       const by = this.chance.is(0.5) ? 1 : -1
-      const why = `command ${this.#nextName++}${by < 0 ? '-' : ''}`
-      void this.#add(partition, { kind: 'add', word, by, why })
+      const number = this.#nextName++
+      const why = `command ${number}${by < 0 ? '-' : ''}`
+      void this.#add(partition, { kind: 'add', word, by, why }, number)
     }
   }
 
-  /** Sends a command with an Idempotency-Key, and again where it hears nothing: it counts once. */
-  async #add(partition: number, command: WordCommand & { readonly why: string }): Promise<void> {
+  /** Sends a command with an Idempotency-Key that other users also choose, and retries it. It must count once. */
+  async #add(
+    partition: number,
+    command: WordCommand & { readonly why: string },
+    number: number,
+  ): Promise<void> {
     const { word, why } = command
+    const asked = { key: String(Math.floor(number / USERS)), requestHash: '' }
+    const user = `user ${number % USERS}`
     for (let time = 0; time < ASKED_MAX; time++) {
-      const reply = await this.hostOf(partition).submit(word, command, null, { key: why, requestHash: '' })
+      const reply = await this.hostOf(partition).submit(word, command, null, asked, undefined, user)
       if (!('refused' in reply)) return this.oracle.answered(partition, why)
       await new Promise<void>((resolve) => this.clock.setTimer(this.chance.below(1_000), resolve))
     }

@@ -10,7 +10,7 @@ export function systemNow(wallMs = 0, target: PartitionId | null = null): System
     principal: null,
     routeOf: () => target ?? 'no-topic',
     isKept: () => false,
-    owedBytes: 0,
+    isBlocked: () => false,
     positionOf: () => null,
     positionsOf: () => null,
   }

@@ -438,5 +438,5 @@ async function openSystems(
   const { Systems } = await import('./systems.ts')
   const { fileSystem = nodeFileSystem, options } = settings
   const momentFile = { fileSystem, path: `${options.dataDirectory}/${MOMENTS_NAME}` }
-  return Systems.open(systems, { ...services, sender, keyring, environment, logger, momentFile })
+  return Systems.open(systems, { ...services, options, sender, keyring, environment, logger, momentFile })
 }

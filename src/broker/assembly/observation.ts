@@ -31,6 +31,7 @@ import { networkMetrics, peerMetrics } from '../metrics/network-metrics.ts'
 import { processMetrics } from '../metrics/process-metrics.ts'
 import { quotaMetrics } from '../metrics/quota-metrics.ts'
 import { replicationMetrics } from '../metrics/replication-metrics.ts'
+import { type BudgetedService, serviceMemoryMetrics } from '../metrics/service-memory-metrics.ts'
 import { cleaningMetrics, directoryMetrics, diskMetrics } from '../metrics/storage-metrics.ts'
 import { type MeasuredSystem, systemMetrics } from '../metrics/system-metrics.ts'
 import { type SeriesLimits, topicMetrics } from '../metrics/topic-metrics.ts'
@@ -66,7 +67,7 @@ export interface ObservedParts extends Pick<Coordinators, 'coordinator' | 'trans
   /** null if the broker has no inter-broker listener. */
   readonly peers: { readonly relayedCount: number } | null
   /** The systems on the log, by name. */
-  readonly systems: ReadonlyMap<string, CountedHost & MeasuredSystem>
+  readonly systems: ReadonlyMap<string, CountedHost & MeasuredSystem & BudgetedService>
 }
 
 const CLOSE_MS_MAX = 2000
@@ -185,6 +186,7 @@ export class Observation {
     this.metrics.add(cleaningMetrics(parts.compactor.counters, parts.housekeeping, parts.scrubber))
     this.metrics.add(clockMetrics(parts.clock))
     this.metrics.add(systemMetrics(parts.systems.values()))
+    this.metrics.add(serviceMemoryMetrics(parts.systems))
     const { rules, tables, audit } = parts.security
     this.#access = rules && { rules, roles: new RoleBook(tables, rules, this.#environment), audit }
     this.#cuts = parts.cuts

@@ -3,6 +3,7 @@ import type { Keyring } from '../../base/keyring.ts'
 import { partitionOfKey } from '../../client/partitioner.ts'
 import { MOMENT_BLOCK_BYTES } from '../../machine/moments/moment-blocks.ts'
 import { MomentService } from '../../machine/moments/moment-service.ts'
+import type { MemoryConfig } from '../../machine/system/memory-budget.ts'
 import type { OpenSystem, System, SystemSources } from '../../machine/system/system.ts'
 import type { RouteOf } from '../../machine/system/system-machine.ts'
 import { BlockFile } from '../../storage/files/block-file.ts'
@@ -15,6 +16,7 @@ import {
 } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { ProducerIdBlocks } from '../metadata/producer-id-blocks.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
 import type { LocalTopics } from '../partition/local-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/registry.ts'
@@ -23,6 +25,7 @@ import { CoordinatorPartitions } from './coordinator-partitions.ts'
 import { EffectPartitions } from './effect-partitions.ts'
 import { NeededRecords } from './needed-records.ts'
 import { RecordsAgain } from './records-again.ts'
+import { memoryConfigOf } from './service-memory.ts'
 import { SourceEnds } from './source-ends.ts'
 import { SourcePages } from './source-pages.ts'
 import type { SourceLeaders } from './source-question.ts'
@@ -33,6 +36,7 @@ import { SourceRemovals } from './source-removals.ts'
 export interface SystemHosting extends SourceSurroundings, SourceLeaders {
   readonly localTopics: LocalTopics
   readonly producerIds: ProducerIdBlocks
+  readonly options: BrokerOptions
   /** Closed with the systems. */
   readonly sender: HttpSender
   readonly keyring: Keyring
@@ -79,7 +83,11 @@ export class Systems {
       if (change.kind !== 'topic-deleted') return
       for (const host of opened.hosts.values()) host.topicDeleted(change.topic.id)
     })
-    for (const system of systems) await opened.#add(system, hosting, { ends, pages, lookups })
+    const names = systems.map(({ name }) => name)
+    for (const system of systems) {
+      const memory = memoryConfigOf(system.name, names, hosting.options, metadata)
+      await opened.#add(system, hosting, { ends, pages, lookups }, memory)
+    }
     return opened
   }
 
@@ -87,6 +95,7 @@ export class Systems {
     system: System,
     hosting: SystemHosting,
     { ends, pages, lookups }: { ends: SourceEnds; pages: SourcePages; lookups: RecordsAgain },
+    memory: MemoryConfig,
   ): Promise<void> {
     const { metadata, registry, localTopics, producerIds, calls, sender, environment, logger } = hosting
     const name = systemTopic(system.name)
@@ -114,6 +123,7 @@ export class Systems {
       environment,
       logger,
       batchBytesMax: SYSTEM_BATCH_BYTES_MAX,
+      memory,
     })
     this.hosts.set(system.name, open)
     await topic.serve(open)

@@ -13,6 +13,7 @@ import { replicationOptions } from './replication-options.ts'
 import { respOptions } from './resp-options.ts'
 import { rlsOptions } from './rls-options.ts'
 import { securityOptions } from './security-options.ts'
+import { serviceOptions } from './service-options.ts'
 
 /** Every option of a broker, Kafka's and our own. */
 export const brokerOptions = {
@@ -29,6 +30,7 @@ export const brokerOptions = {
   ...rlsOptions,
   ...respOptions,
   ...egressOptions,
+  ...serviceOptions,
   ...peerOptions,
 }
 

@@ -97,9 +97,9 @@ describe('a machine of delayed records', () => {
     const part = { kind: 'waiting', room: ROOM, topic: 'orders.delay', rows: [1, 1_000, 2, 1_000] } as const
     const machine = new DelayedMachine({ add: () => {} }, 6)
     machine.apply({ ...part, ids: [] })
-    expect(machine.isFull).toBe(false)
+    expect(machine.isFull()).toBe(false)
     machine.apply({ ...part, ids: [1, 'tea'] })
-    expect(machine.isFull).toBe(true)
+    expect(machine.isFull()).toBe(true)
   })
 
   it('takes a record without a name back by its place', () => {

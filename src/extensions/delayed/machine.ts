@@ -93,7 +93,7 @@ export class DelayedMachine
     return { count: room.countFrom(startOffset), records }
   }
 
-  get isFull(): boolean {
+  isFull(): boolean {
     return this.#rooms.weight >= this.#weightMax
   }
 

@@ -32,5 +32,5 @@ it('many keys and long ones are told in part', () => {
 
 it('nothing is told where there is no topic, or it has not taken what it was told', () => {
   expect(eventsOf('ann').take(systemNow())).toEqual([])
-  expect(eventsOf('ann').take({ ...now, owedBytes: 10 * 1024 * 1024 })).toEqual([])
+  expect(eventsOf('ann').take({ ...now, isBlocked: () => true })).toEqual([])
 })

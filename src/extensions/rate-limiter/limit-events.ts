@@ -14,8 +14,6 @@ interface Subject {
 /** The most keys, and the bytes, of which one second tells. */
 const KEYS_MAX = 1_000
 const BYTES_MAX = 1024 * 1024
-/** Above so much that its topic has not taken nothing more is told, since checks would be rejected in the end. */
-const OWED_BYTES_MAX = 8 * 1024 * 1024
 
 /** The events of a second, to be records of the topics that limits name: one for each key, with its counts. */
 export class LimitEvents {
@@ -41,7 +39,6 @@ export class LimitEvents {
   take(now: SystemNow): readonly Effect[] {
     const all = [...this.#counts.values()]
     this.#counts.clear()
-    if (now.owedBytes > OWED_BYTES_MAX) return []
     const effects: Effect[] = []
     let byteLength = 0
     for (const { topic, ...event } of all) {
@@ -49,7 +46,7 @@ export class LimitEvents {
       byteLength += record.key!.length + record.value!.length
       if (byteLength > BYTES_MAX) break
       const target = now.routeOf(topic, record)
-      if (typeof target !== 'string') effects.push({ target, records: [record] })
+      if (typeof target !== 'string' && !now.isBlocked(target)) effects.push({ target, records: [record] })
     }
     return effects
   }

@@ -20,6 +20,7 @@ function rig(find: (source: PartitionId, offsets: readonly number[]) => FoundRec
     shell: {
       missingTopics: new Set(),
       refuses: () => false,
+      shares: { isCongested: () => false },
       recordFor: (id) => references.get(id) ?? null,
     },
     lookups: {

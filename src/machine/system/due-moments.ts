@@ -1,6 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import { Turn } from '../../base/turn.ts'
 import { partitionKey } from './outbox.ts'
+import type { OutboxShares } from './outbox-shares.ts'
 import type { RecordLookups } from './record-lookups.ts'
 import type { ShellCommand } from './shell-command.ts'
 import type { FoundRecord, PartitionId, RecordReference } from './system-machine.ts'
@@ -8,6 +9,7 @@ import type { FoundRecord, PartitionId, RecordReference } from './system-machine
 /** The shell of a machine, as far as it is told of moments. */
 interface ToldShell {
   readonly missingTopics: Set<string>
+  readonly shares: Pick<OutboxShares, 'isCongested'>
   refuses(command: ShellCommand<never>): boolean
   recordFor(id: number): RecordReference | null | undefined
 }
@@ -49,6 +51,8 @@ const PORTION_MAX = 1_000
 /** Some milliseconds of deciding. */
 const TOLD_MAX = 250
 const READ_AGAIN_MS = 100
+/** The interval at which a congested outbox is checked again. */
+const CONGESTED_MS = 2
 
 /**
  * The moments that are due, on their way to the machine. Where it asks to see a record with one, that is read before, of each source many
@@ -67,6 +71,8 @@ export class DueMoments {
   tell(ids: readonly number[]): boolean {
     const { shell } = this.#options
     if (this.#awaitedCount() >= AWAITED_MAX || shell.refuses({ kind: 'due', ids })) return false
+    // Moments with records wait in their lanes, which resume sooner than the agenda retries.
+    if (this.#lanes.size === 0 && this.#isCongested) return false
     const plain: number[] = []
     const lanes = new Set<Lane>()
     for (const id of ids) {
@@ -85,6 +91,11 @@ export class DueMoments {
 
   close(): void {
     this.#isClosed = true
+  }
+
+  get #isCongested(): boolean {
+    const { environment, shell } = this.#options
+    return shell.shares.isCongested(environment.monotonicMs())
   }
 
   #awaitedCount(): number {
@@ -129,6 +140,8 @@ export class DueMoments {
       const ids = [...records.keys()]
       for (let from = 0; from < ids.length; from += TOLD_MAX) {
         if (turn.isOver) await turn.next()
+        while (!this.#isClosed && this.#isCongested)
+          await new Promise<void>((resolve) => environment.setTimer(CONGESTED_MS, resolve))
         if (this.#isClosed) return
         this.#submit({ kind: 'due', ids: ids.slice(from, from + TOLD_MAX), records })
       }

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { expectCheckpointLaw } from '../../../test/support/checkpoint-law.ts'
+import { limitedMemory } from '../../../test/support/memory-limits.ts'
 import { systemNow } from '../../../test/support/system-now.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { KeptAnswers } from './kept-answers.ts'
@@ -35,11 +36,10 @@ class Counter implements SystemMachine<string, string, number> {
   }
 }
 
-function rig(events: readonly ShellEvent<string>[] = [], answersBytesMax = SYSTEM_SIZES.answersBytesMax) {
+function rig(events: readonly ShellEvent<string>[] = [], memory = limitedMemory(1_000_000)) {
   const machine = new Counter()
   const pills = new PoisonPills(silentLogger, 0)
-  const sizes = { ...SYSTEM_SIZES, answersBytesMax }
-  const shell = new MachineShell(machine, () => 'no-topic', pills, 1_000_000, sizes)
+  const shell = new MachineShell(machine, () => 'no-topic', pills, 1_000_000, SYSTEM_SIZES, memory)
   for (const event of events) shell.apply(event)
   const log = [...events]
   let ticket = 0
@@ -49,9 +49,11 @@ function rig(events: readonly ShellEvent<string>[] = [], answersBytesMax = SYSTE
     return decision.replies
   }
   /** The reply to a command with a key; undefined: it is parked. */
-  const ask = (key: string, command = 'now', wallMs = 0) => {
+  const ask = (key: string, command = 'now', wallMs = 0, principal = 'ann') => {
     const asked = { key, requestHash: command }
-    return decided(shell.decide({ kind: 'command', command, asked }, ticket++, systemNow(wallMs)))[0]?.reply
+    return decided(
+      shell.decide({ kind: 'command', command, asked, principal }, ticket++, systemNow(wallMs)),
+    )[0]?.reply
   }
   const due = () => decided(shell.decide({ kind: 'due', ids: [0] }, -1, systemNow()))
   return { machine, shell, log, ask, due }
@@ -60,8 +62,8 @@ function rig(events: readonly ShellEvent<string>[] = [], answersBytesMax = SYSTE
 test('an answer that says the same a thousand times is kept as if it did once', () => {
   const rule = { name: 'api', match: 'x'.repeat(10_000) }
   const reply = { results: Array.from({ length: 1_000 }, (_, remaining) => ({ remaining, rule })) }
-  const answers = new KeptAnswers<typeof reply>(SYSTEM_SIZES.answersBytesMax)
-  const asked = { key: 'a', requestHash: 'b' }
+  const answers = new KeptAnswers<typeof reply>(limitedMemory(1_000_000).responses)
+  const asked = { user: 'ann', key: 'a', requestHash: 'b' }
   answers.begin(asked, 1, 0)
   const event = answers.answered(1, reply, 0)!
   answers.apply(event)
@@ -105,13 +107,35 @@ test('a command whose leader fails before the answer is decided anew, unless som
 })
 
 test('answers are kept for a day, and no more of them than there is room for', () => {
-  const { ask } = rig([], 600)
+  const { ask } = rig([], limitedMemory(1_000))
   expect([ask('a'), ask('b'), ask('c')]).toEqual([1, 2, 3])
-  expect(ask('d')).toEqual({ keyFault: 'too-many' })
+  expect(ask('d')).toEqual({
+    keyFault: 'too-many',
+    limit: expect.stringContaining('service.memory.bytes=1000'),
+  })
   expect(ask('a', 'now', DAY_MS - 1)).toBe(1)
   expect(ask('a', 'now', DAY_MS)).toBe(4)
   // The clock was put back.
   expect(ask('d', 'now', 0)).toBe(5)
+})
+
+test('each user has its own keys, also after a failover', () => {
+  const first = rig()
+  expect([first.ask('a', 'now', 0, 'ann'), first.ask('a', 'now', 0, 'bob')]).toEqual([1, 2])
+  const next = rig(first.log)
+  expect([next.ask('a', 'now', 0, 'bob'), next.ask('a', 'now', 0, 'ann')]).toEqual([2, 1])
+  expect(next.ask('a', 'later', 0, 'cy')).toBeUndefined()
+})
+
+test('a user who fills its share of the stored responses leaves memory for others, also after a failover', () => {
+  const first = rig([], limitedMemory(10_000, 50))
+  for (let key = 0; key < 100; key++) first.ask(String(key), 'now', 0, 'mallory')
+  const { ask } = rig(first.log, limitedMemory(10_000, 50))
+  expect(ask('more', 'now', 0, 'mallory')).toEqual({
+    keyFault: 'too-many',
+    limit: expect.stringMatching(/^user mallory .*service.memory.per.user.percent=50/),
+  })
+  expect(ask('first', 'now', 0, 'ann')).toBe(first.machine.count + 1)
 })
 
 test('answers are the same wherever their log begins anew', () => {
@@ -122,7 +146,7 @@ test('answers are the same wherever their log begins anew', () => {
     ['a', 'b', 'c'].map(
       (key, ticket) =>
         shell.decide(
-          { kind: 'command', command: 'now', asked: { key, requestHash: 'now' } },
+          { kind: 'command', command: 'now', principal: 'ann', asked: { key, requestHash: 'now' } },
           ticket,
           systemNow(),
         ).replies,

@@ -1,7 +1,8 @@
 import { Packr } from 'msgpackr'
 import type { IdempotencyKey } from '../../base/idempotency-key.ts'
 import { StateMap } from '../state-map.ts'
-import type { AnswerEvent, OwnEvent } from './own-event.ts'
+import type { MemoryPool } from './memory-account.ts'
+import type { OwnEvent } from './own-event.ts'
 
 /**
  * The reason why a command with an Idempotency-Key was not decided. `reused`: the key belongs to another request. `under-way`: the first
@@ -12,6 +13,19 @@ type KeyFault = 'reused' | 'under-way' | 'answer-lost' | 'too-many'
 /** The reply to a command with an Idempotency-Key that was not decided. */
 export interface KeyRefusal {
   readonly keyFault: KeyFault
+  /** For `too-many`: the limit that was reached. */
+  readonly limit?: string
+}
+
+/** An Idempotency-Key and the user that sent it. */
+export interface UserKey extends IdempotencyKey {
+  readonly user: string
+}
+
+/** A stored response. It is a Latin-1 string, because a small Buffer would retain the whole 8 KiB slab that it was cut from. */
+interface Kept extends UserKey {
+  readonly atMs: number
+  readonly reply: string | null
 }
 
 /** The time for which an answer is kept. */
@@ -19,7 +33,7 @@ const KEPT_MS = 24 * 60 * 60 * 1000
 /** The pause between two looks for answers that need not be kept any more. */
 const LOOK_MS = 60_000
 /** Memory of an answer beside its texts and bytes. */
-const OVERHEAD_BYTES = 256
+const OVERHEAD_BYTES = 300
 
 /** Packs once whatever a reply names more than once: a thousand checks of one limit would not fit in a batch. */
 const packr = new Packr({ useRecords: false, structuredClone: true })
@@ -29,16 +43,15 @@ const packr = new Packr({ useRecords: false, structuredClone: true })
  * idempotency-key-header). An answer is state of its machine, and lies in the same batch as what came of the command.
  */
 export class KeptAnswers<Reply> {
-  readonly #bytesMax: number
-  readonly #kept = new StateMap<string, AnswerEvent>()
-  #byteLength = 0
+  readonly #memory: MemoryPool
+  readonly #kept = new StateMap<string, Kept>()
   #lookedAtMs = Number.NEGATIVE_INFINITY
   /** The commands that the machine has not answered yet: by their keys, and by their tickets. */
-  readonly #openKeys = new Map<string, IdempotencyKey>()
-  readonly #openTickets = new Map<number, IdempotencyKey>()
+  readonly #openKeys = new Map<string, UserKey>()
+  readonly #openTickets = new Map<number, UserKey>()
 
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax
+  constructor(memory: MemoryPool) {
+    this.#memory = memory
   }
 
   /** Whether a command waits for an answer that is to be kept. */
@@ -50,28 +63,32 @@ export class KeptAnswers<Reply> {
   readonly isKept = (ticket: number): boolean => this.#openTickets.has(ticket)
 
   /** Whether a command was there before under this key. */
-  knows({ key }: IdempotencyKey, nowMs: number): boolean {
+  knows(asked: UserKey, nowMs: number): boolean {
+    const key = idOf(asked)
     return this.#openKeys.has(key) || this.#keptOf(key, nowMs) !== undefined
   }
 
-  #keptOf(key: string, nowMs: number): AnswerEvent | undefined {
+  #keptOf(key: string, nowMs: number): Kept | undefined {
     const kept = this.#kept.get(key)
     return kept === undefined || isOver(kept, nowMs) ? undefined : kept
   }
 
   /** The answer to a command that was there before, or why it can't be decided; null: it is new, and `ticket` waits for its answer. */
-  begin(asked: IdempotencyKey, ticket: number, nowMs: number): Reply | KeyRefusal | null {
-    const open = this.#openKeys.get(asked.key)
-    const kept = this.#keptOf(asked.key, nowMs)
+  begin(asked: UserKey, ticket: number, nowMs: number): Reply | KeyRefusal | null {
+    const id = idOf(asked)
+    const open = this.#openKeys.get(id)
+    const kept = this.#keptOf(id, nowMs)
     const known = open ?? kept
     if (known !== undefined) {
       if (known.requestHash !== asked.requestHash) return { keyFault: 'reused' }
       if (open !== undefined) return { keyFault: 'under-way' }
-      return kept!.reply === null ? { keyFault: 'answer-lost' } : (packr.unpack(kept!.reply) as Reply)
+      if (kept!.reply === null) return { keyFault: 'answer-lost' }
+      return packr.unpack(Buffer.from(kept!.reply, 'latin1')) as Reply
     }
     this.forgetOld(nowMs)
-    if (this.#byteLength >= this.#bytesMax) return { keyFault: 'too-many' }
-    this.#openKeys.set(asked.key, asked)
+    const limit = this.#memory.of(asked.user).rejection(OVERHEAD_BYTES)
+    if (limit !== null) return { keyFault: 'too-many', limit }
+    this.#openKeys.set(id, asked)
     this.#openTickets.set(ticket, asked)
     return null
   }
@@ -81,7 +98,7 @@ export class KeptAnswers<Reply> {
     const asked = this.#openTickets.get(ticket)
     if (asked === undefined) return null
     this.#openTickets.delete(ticket)
-    this.#openKeys.delete(asked.key)
+    this.#openKeys.delete(idOf(asked))
     return { kind: 'answer', ...asked, atMs, reply: Buffer.from(packr.pack(reply)) }
   }
 
@@ -93,13 +110,17 @@ export class KeptAnswers<Reply> {
 
   apply(event: OwnEvent): void {
     if (event.kind !== 'answer') return
-    this.#forget(event.key)
-    this.#kept.set(event.key, event)
-    this.#byteLength += bytesOf(event)
+    const { user, key, requestHash, atMs } = event
+    const kept = { user, key, requestHash, atMs, reply: event.reply?.toString('latin1') ?? null }
+    const id = idOf(event)
+    this.#forget(id)
+    this.#kept.set(id, kept)
+    this.#memory.of(user).add(bytesOf(kept))
   }
 
   *checkpoint(): Generator<OwnEvent, void, undefined> {
-    for (const [, event] of this.#kept.entriesOfNow()) yield event
+    for (const [, { reply, ...kept }] of this.#kept.entriesOfNow())
+      yield { kind: 'answer', ...kept, reply: reply === null ? null : Buffer.from(reply, 'latin1') }
   }
 
   /** Forgets what nobody is answered with any more, which changes no answer. */
@@ -113,15 +134,20 @@ export class KeptAnswers<Reply> {
     const event = this.#kept.get(key)
     if (event === undefined) return
     this.#kept.delete(key)
-    this.#byteLength -= bytesOf(event)
+    this.#memory.of(event.user).add(-bytesOf(event))
   }
 }
 
 /** Also where it is from a time far ahead: the clock was wrong then. */
-function isOver({ atMs }: AnswerEvent, nowMs: number): boolean {
+function isOver({ atMs }: Kept, nowMs: number): boolean {
   return Math.abs(nowMs - atMs) >= KEPT_MS
 }
 
-function bytesOf({ key, requestHash, reply }: AnswerEvent): number {
-  return OVERHEAD_BYTES + key.length + requestHash.length + (reply?.length ?? 0)
+/** The length prefix keeps the keys of different users apart, whatever characters their names contain. */
+function idOf({ user, key }: UserKey): string {
+  return `${user.length} ${user}${key}`
+}
+
+function bytesOf({ user, key, requestHash, reply }: Kept): number {
+  return OVERHEAD_BYTES + 2 * (user.length + key.length) + requestHash.length + (reply?.length ?? 0)
 }

@@ -31,14 +31,14 @@ const PROBLEMS: Readonly<Record<KeyRefusal['keyFault'], KeyProblem>> = {
     status: 503,
     title: 'Too many idempotency keys',
     detail:
-      'the store for idempotency keys (kept for 24 hours) is full: retry later, or send the request without an Idempotency-Key',
+      'stored responses expire after 24 hours; retry later, or send the request without an Idempotency-Key',
   },
 }
 
 /** The answer to a request whose Idempotency-Key kept it from being decided. */
-export function keyProblem({ keyFault }: KeyRefusal): HttpAnswer {
+export function keyProblem({ keyFault, limit }: KeyRefusal): HttpAnswer {
   const { detail, ...kind } = PROBLEMS[keyFault]
-  return problemOf(kind, detail)
+  return problemOf(kind, limit === undefined ? detail : `cannot store the response: ${limit}: ${detail}`)
 }
 
 export function isKeyRefusal(reply: unknown): reply is KeyRefusal {

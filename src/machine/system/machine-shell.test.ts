@@ -52,7 +52,7 @@ test('a digest is taken whole or not at all, in one batch with how far it goes',
 })
 
 test('a machine that is full takes nothing more of its sources, and is asked all else', () => {
-  const full = { ...patient, isFull: true }
+  const full = { ...patient, isFull: () => true }
   const shell = new MachineShell(full, () => 'no-topic', new PoisonPills(silentLogger, 0), 1_000_000)
   const source = { topicId: 'source-topic-id!' as Uuid, partition: 0 }
   const slice = { source, fromOffset: 0, endOffset: 1, startOffset: 0, records: [] }

@@ -1,14 +1,17 @@
-import type { IdempotencyKey } from '../../base/idempotency-key.ts'
+import { ANONYMOUS } from '../../base/access.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { CheckpointSizes } from '../checkpoint-cycle.ts'
 import type { Now, TicketReply } from '../machine.ts'
 import type { HostedMachine } from '../runtime.ts'
 import { Inbox, type SourcePosition, type SourceSlice } from './inbox.ts'
-import { KeptAnswers } from './kept-answers.ts'
+import { KeptAnswers, type UserKey } from './kept-answers.ts'
+import { MemoryBudget, type PartitionMemory } from './memory-budget.ts'
 import { Outbox, type OwedRecord, partitionKey, recordBytes } from './outbox.ts'
+import { OutboxShares } from './outbox-shares.ts'
 import { done, eventsOf, type Outcome, type OutgoingEffects, wrapped } from './outcome.ts'
 import type { OwnEvent, ShellEvent } from './own-event.ts'
 import type { PoisonPills, Thing } from './poison-pills.ts'
+import { ProgressCommitter } from './progress-committer.ts'
 import { type KnownFence, SeenTokens } from './seen-tokens.ts'
 import type { ShellCommand, ShellQuery, ShellReply, SourceStart } from './shell-command.ts'
 import type {
@@ -28,9 +31,6 @@ import { SYSTEM_SIZES, type SystemSizes } from './system-sizes.ts'
 
 type Asked<Command> = Extract<ShellCommand<Command>, { kind: 'command' }>
 
-/** The time for which finished work may be known in memory alone: after a crash it is done again, in vain. */
-const NOTE_MS = 5_000
-const NOTE_KEY = 'shell: note'
 /** A record that has a partition in every topic. */
 const ANY_KEY: EffectRecord = { key: Buffer.alloc(0), value: null }
 /** Above this part of what an outbox may hold, what is done is noted at once, since until then it is kept. */
@@ -58,12 +58,14 @@ export class MachineShell<Command, Event, Reply, Query = never>
 {
   readonly isAtomic = true
   readonly checkpointSizes?: CheckpointSizes
-  readonly outbox = new Outbox()
+  readonly memory: PartitionMemory
+  readonly outbox: Outbox
+  readonly shares: OutboxShares
   /** Topics that the machine would write to, for whoever makes them and takes them out. */
   readonly missingTopics = new Set<string>()
   readonly inbox = new Inbox()
   readonly #answers: KeptAnswers<Reply>
-  readonly #tokens = new SeenTokens()
+  readonly #tokens: SeenTokens
   readonly #machine: SystemMachine<Command, Event, Reply, Query>
   readonly #routeOf: RouteOf
   readonly #batchBytesMax: number
@@ -71,9 +73,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
   readonly #pills: PoisonPills
   /** The thing that is being decided about; null: a command is. */
   #thing: Thing | null = null
-  /** Known to be there, and not noted yet. */
-  readonly #answered = new Map<string, { readonly target: PartitionId; readonly sequence: number }>()
-  #isNoting = false
+  readonly #progress = new ProgressCommitter(this.inbox)
 
   constructor(
     machine: SystemMachine<Command, Event, Reply, Query>,
@@ -81,18 +81,24 @@ export class MachineShell<Command, Event, Reply, Query = never>
     pills: PoisonPills,
     batchBytesMax: number,
     sizes: SystemSizes = SYSTEM_SIZES,
+    memory = new MemoryBudget().open(),
   ) {
     this.#pills = pills
     this.#machine = machine
     this.#routeOf = routeOf
     this.#batchBytesMax = batchBytesMax
     this.#sizes = sizes
-    this.#answers = new KeptAnswers(sizes.answersBytesMax)
+    this.memory = memory
+    this.outbox = new Outbox(memory.outbox)
+    this.shares = new OutboxShares(this.outbox, memory.outbox)
+    this.#answers = new KeptAnswers(memory.responses)
+    this.#tokens = new SeenTokens(memory.fences)
     if (sizes.checkpoint !== undefined) this.checkpointSizes = sizes.checkpoint
   }
 
-  refuses({ kind }: ShellCommand<Command>): boolean {
-    if (kind === 'take' && this.#machine.isFull === true) return true
+  refuses(command: ShellCommand<Command>): boolean {
+    const { kind } = command
+    if (kind === 'take' && this.#machine.isFull?.(command.slice.digest) === true) return true
     const bringsMore = kind === 'command' || kind === 'take' || kind === 'due' || kind === 'timer'
     return bringsMore && this.outbox.byteLength > this.#sizes.outboxBytesMax
   }
@@ -114,7 +120,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
     const now = this.#systemNow(time, request.principal)
     return request.asked === undefined
       ? this.#outcomeOf(this.#machine.decide(request.command, ticket, now), now)
-      : this.#decideOnce(request.command, request.asked, ticket, now)
+      : this.#decideOnce(request.command, { ...request.asked, user: userOf(request) }, ticket, now)
   }
 
   /** The token lies in the same batch as what came of the command, so that nothing of an earlier holder can follow that. */
@@ -125,18 +131,19 @@ export class MachineShell<Command, Event, Reply, Query = never>
     now: Now,
   ): Outcome<Command, Event, Reply> {
     // What was decided before is answered as it was then, whoever has the lock by now.
-    if (command.asked !== undefined && this.#answers.knows(command.asked, now.wallMs))
+    const user = userOf(command)
+    if (command.asked !== undefined && this.#answers.knows({ ...command.asked, user }, now.wallMs))
       return this.#decideCommand(command, ticket, now)
     const refusal = this.#tokens.refusal(fence)
     if (refusal !== null) return { ...done([]), replies: [{ ticket, reply: refusal }] }
     const outcome = this.#decideCommand(command, ticket, now)
-    const seen = this.#tokens.seen(fence)
+    const seen = this.#tokens.seen(fence, user)
     return seen === null ? outcome : { ...outcome, events: [...outcome.events, { own: seen, event: null }] }
   }
 
   #decideOnce(
     command: Command,
-    asked: IdempotencyKey,
+    asked: UserKey,
     ticket: number,
     now: SystemNow,
   ): Outcome<Command, Event, Reply> {
@@ -170,10 +177,11 @@ export class MachineShell<Command, Event, Reply, Query = never>
           this.#outcomeOf(this.#machine.decide(command.command, -1, this.#systemNow(now)), now),
         )
       case 'answered':
-        this.#answered.set(partitionKey(command.target), command)
-        return this.outbox.byteLength > this.#sizes.outboxBytesMax * NOTE_SHARE
-          ? this.#note()
-          : this.#noteLater()
+        this.shares.acknowledged(command.target)
+        this.#progress.acknowledged(command.target, command.sequence)
+        return this.shares.isBusy || this.outbox.byteLength > this.#sizes.outboxBytesMax * NOTE_SHARE
+          ? this.#progress.commit()
+          : this.#progress.schedule()
       case 'forgotten': {
         const restart = this.outbox.restartOf(command.target, command.sequence)
         return restart === null ? done([]) : done([restart])
@@ -185,8 +193,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
       case 'producer':
         return done(this.outbox.producerId === null ? [command] : [])
       case 'note':
-        this.#isNoting = false
-        return this.#note()
+        return this.#progress.timerFired()
     }
   }
 
@@ -320,7 +327,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
   #forget(topicId: Uuid): Outcome<Command, Event, Reply> {
     if (this.outbox.owedTo(topicId, 1).length > 0) return done([])
     // Sequences begin again where the topic is owed something even now, by a decision that has not heard of its end.
-    for (const [key, { target }] of this.#answered) if (target.topicId === topicId) this.#answered.delete(key)
+    this.#progress.forget(topicId)
     const events = this.#machine.topicGone?.(topicId) ?? []
     return { ...done([{ kind: 'gone', topicId }]), next: () => eventsOf(events) }
   }
@@ -355,7 +362,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
         const replies = isLast ? [{ ticket, reply: { position } }] : []
         if (hasEvents || isNoted()) return { ...done([{ kind: 'position', ...position }]), replies }
         this.inbox.see(position)
-        return { ...this.#noteLater<Command, Event, Reply>(), replies }
+        return { ...this.#progress.schedule<Command, Event, Reply>(), replies }
       },
       digested,
     )
@@ -461,20 +468,6 @@ export class MachineShell<Command, Event, Reply, Query = never>
     return range === null ? [] : [{ target, lastSequence: range.nextSequence - 1 }]
   }
 
-  #noteLater<C, E, R>(): Outcome<C, E, R> {
-    if (this.#isNoting) return done([])
-    this.#isNoting = true
-    return { ...done([]), timers: [{ key: NOTE_KEY, delayMs: NOTE_MS, command: { kind: 'note' } }] }
-  }
-
-  #note(): Outcome<Command, Event, Reply> {
-    const events: OwnEvent[] = [...this.inbox.unnoted()]
-    for (const { target, sequence } of this.#answered.values())
-      events.push({ kind: 'done', target, sequence })
-    this.#answered.clear()
-    return done(events)
-  }
-
   readonly #positionOf = (source: PartitionId): number | null => this.inbox.positionOf(source)?.offset ?? null
 
   #systemNow({ wallMs, monotonicMs, uniqueId, random }: Now, principal: string | null = null): SystemNow {
@@ -493,9 +486,13 @@ export class MachineShell<Command, Event, Reply, Query = never>
       principal,
       routeOf,
       isKept: this.#answers.isKept,
-      owedBytes: this.outbox.byteLength,
+      isBlocked: (target) => this.shares.isBlocked(target, monotonicMs),
       positionOf: this.#positionOf,
       positionsOf,
     }
   }
+}
+
+function userOf({ principal }: Asked<unknown>): string {
+  return principal ?? ANONYMOUS.name
 }

@@ -1,3 +1,4 @@
+import { ByteAccount } from '../../base/byte-account.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { StateMap } from '../state-map.ts'
 import type { EffectsEvent, OwnEvent, TargetEvent } from './own-event.ts'
@@ -14,6 +15,7 @@ interface Target {
   doneSequence: number
   /** The effects that are not known to be there yet, in order of their sequences. */
   readonly pending: EffectsEvent[]
+  byteLength: number
 }
 
 /** Everything up to and with `doneSequence` is known to be there, everything from `nextSequence` on was never decided. */
@@ -58,9 +60,22 @@ export function partitionKey({ topicId, partition }: PartitionId): string {
 export class Outbox {
   /** null: there is none yet. */
   producerId: number | null = null
-  /** Bytes of all that is pending. */
-  byteLength = 0
   readonly #targets = new StateMap<string, Target>()
+  readonly #memory: ByteAccount
+
+  constructor(memory = new ByteAccount(Number.POSITIVE_INFINITY)) {
+    this.#memory = memory
+  }
+
+  /** The size of all pending records. */
+  get byteLength(): number {
+    return this.#memory.usedBytes
+  }
+
+  /** The size of one target's pending records. */
+  bytesOf(id: PartitionId): number {
+    return this.#targets.get(partitionKey(id))?.byteLength ?? 0
+  }
 
   /** The events that make records pending, one for each target. */
   eventsFor(effects: readonly Effect[], timestamp: number): EffectsEvent[] {
@@ -108,7 +123,7 @@ export class Outbox {
       case 'gone':
         for (const [key, target] of this.#targets.entries())
           if (target.id.topicId === event.topicId) {
-            for (const effects of target.pending) this.byteLength -= bytesOf(effects)
+            this.#resize(target, -target.byteLength)
             // A checkpoint may be saying them just now.
             target.pending.length = 0
             this.#targets.delete(key)
@@ -230,6 +245,7 @@ export class Outbox {
       nextSequence: firstSequence,
       doneSequence: firstSequence - 1,
       pending: [],
+      byteLength: 0,
     }
     this.#targets.set(key, target)
     return target
@@ -241,7 +257,12 @@ export class Outbox {
     const at = indexOf(pending, event.firstSequence)
     if (pending[at]?.firstSequence === event.firstSequence) return
     pending.splice(at, 0, event)
-    this.byteLength += bytesOf(event)
+    this.#resize(target, bytesOf(event))
+  }
+
+  #resize(target: Target, bytes: number): void {
+    target.byteLength += bytes
+    this.#memory.add(bytes)
   }
 
   #done(target: Target, sequence: number): void {
@@ -249,7 +270,7 @@ export class Outbox {
     let count = 0
     for (const effects of target.pending) {
       if (effects.firstSequence + effects.records.length - 1 > sequence) break
-      this.byteLength -= bytesOf(effects)
+      this.#resize(target, -bytesOf(effects))
       count++
     }
     target.pending.splice(0, count)

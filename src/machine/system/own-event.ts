@@ -1,4 +1,5 @@
 import { Packr } from 'msgpackr'
+import { ANONYMOUS } from '../../base/access.ts'
 import type { Fence } from '../../base/fence.ts'
 import type { IdempotencyKey } from '../../base/idempotency-key.ts'
 import { type Uuid, uuidFromBytes } from '../../base/uuid.ts'
@@ -34,8 +35,10 @@ export interface TargetEvent {
 }
 
 /** The event of an answer that is kept for whoever sends the command again. `reply` is packed; null: it comes later. */
-export interface AnswerEvent extends IdempotencyKey {
+interface AnswerEvent extends IdempotencyKey {
   readonly kind: 'answer'
+  /** The user that sent the key. Each user has its own keys. */
+  readonly user: string
   /** ms since 1970. */
   readonly atMs: number
   readonly reply: Buffer | null
@@ -44,6 +47,8 @@ export interface AnswerEvent extends IdempotencyKey {
 /** The event of a lock: the token under which a command was decided. `forgotten`: a lock that is not known any more, to have room. */
 export interface TokenEvent extends Fence {
   readonly kind: 'token'
+  /** The user that is charged for the entry. */
+  readonly user: string
   readonly forgotten: string | null
 }
 
@@ -124,9 +129,9 @@ function fieldsOf(event: OwnEvent): unknown[] {
     case 'position':
       return [5, ...idOf(event.source), event.offset, event.missed]
     case 'answer':
-      return [6, event.key, event.requestHash, event.atMs, event.reply]
+      return [6, event.key, event.requestHash, event.atMs, event.reply, event.user]
     case 'token':
-      return [7, event.lock, event.token, event.forgotten]
+      return [7, event.lock, event.token, event.forgotten, event.user]
     case 'limit':
       return [8, ...idOf(event.source), event.untilOffset]
   }
@@ -139,6 +144,7 @@ function idOf({ topicId, partition }: PartitionId): [Buffer, number] {
 /** null: of a kind that a later version writes. */
 function eventOf(fields: unknown[]): OwnEvent | null {
   const number = (index: number) => fields[index] as number
+  const user = (index: number) => (fields[index] as string | undefined) ?? ANONYMOUS.name
   const id = () => ({ topicId: uuidFromBytes(fields[1] as Buffer, 0), partition: number(2) })
   switch (fields[0]) {
     case 0: {
@@ -165,11 +171,11 @@ function eventOf(fields: unknown[]): OwnEvent | null {
     case 6: {
       const [, key, requestHash] = fields as [number, string, string]
       const reply = copyOf(fields[4] as Buffer | null)
-      return { kind: 'answer', key, requestHash, atMs: number(3), reply }
+      return { kind: 'answer', user: user(5), key, requestHash, atMs: number(3), reply }
     }
     case 7: {
       const [, lock, token, forgotten] = fields as [number, string, number, string | null]
-      return { kind: 'token', lock, token, forgotten }
+      return { kind: 'token', user: user(4), lock, token, forgotten }
     }
     case 8:
       return { kind: 'limit', source: id(), untilOffset: fields[3] as number | null }

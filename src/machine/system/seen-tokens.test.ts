@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest'
 import { expectCheckpointLaw } from '../../../test/support/checkpoint-law.ts'
+import { limitedMemory } from '../../../test/support/memory-limits.ts'
 import { systemNow } from '../../../test/support/system-now.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { MachineShell } from './machine-shell.ts'
+import type { PartitionMemory } from './memory-budget.ts'
 import { type ShellEvent, shellCodec } from './own-event.ts'
 import { PoisonPills } from './poison-pills.ts'
-import { SEEN_LOCKS_MAX } from './seen-tokens.ts'
 import type { SystemMachine } from './system-machine.ts'
 
 /** Does what it is told, and says that. */
@@ -20,8 +21,15 @@ const codec = shellCodec<string>({
   decode: (_key, value) => value!.toString(),
 })
 
-function beginShell() {
-  return new MachineShell(obedient, () => 'no-topic', new PoisonPills(silentLogger, 0), 1_000_000)
+function beginShell(memory?: PartitionMemory) {
+  return new MachineShell(
+    obedient,
+    () => 'no-topic',
+    new PoisonPills(silentLogger, 0),
+    1_000_000,
+    undefined,
+    memory,
+  )
 }
 
 /** The reply to a command under a lock of which somebody knows `floor`, and what came of it. */
@@ -31,9 +39,16 @@ function decide(
   token: number,
   floor: number | null = 1,
   key?: string,
+  principal = 'ann',
 ) {
   const asked = key === undefined ? {} : { asked: { key, requestHash: '' } }
-  const command = { kind: 'command', command: 'done', fence: { lock, token, floor }, ...asked } as const
+  const command = {
+    kind: 'command',
+    command: 'done',
+    principal,
+    fence: { lock, token, floor },
+    ...asked,
+  } as const
   const { events, replies } = shell.decide(command, 1, systemNow())
   for (const event of events) shell.apply(event)
   return { events, reply: replies[0]!.reply }
@@ -82,7 +97,7 @@ test('another leader knows the tokens, from the log or a checkpoint', () => {
     expect(decide(next, 'b', 1)).toEqual(refused('b', 1, 2))
   }
   const look = (one: typeof shell) => ['a', 'b'].map((lock) => decide(one, lock, 1, null).reply)
-  expectCheckpointLaw(beginShell, log, look)
+  expectCheckpointLaw(() => beginShell(), log, look)
 })
 
 test('a command that comes again under its key is answered as before, whoever has the lock by now', () => {
@@ -96,12 +111,20 @@ test('a command that comes again under its key is answered as before, whoever ha
 })
 
 test('of too many locks the one is forgotten whose token is the oldest there', () => {
-  const shell = beginShell()
-  for (let lock = 0; lock < SEEN_LOCKS_MAX; lock++) decide(shell, `lock-${lock}`, 5)
+  const shell = beginShell(limitedMemory(2_100))
+  for (let lock = 0; lock < 10; lock++) decide(shell, `lock-${lock}`, 5)
   decide(shell, 'lock-0', 6)
   decide(shell, 'one-more', 5)
-  expect([...shell.checkpoint()]).toHaveLength(SEEN_LOCKS_MAX)
+  expect([...shell.checkpoint()]).toHaveLength(10)
   expect(decide(shell, 'lock-0', 5)).toEqual(refused('lock-0', 5, 6))
   expect(decide(shell, 'lock-2', 4)).toEqual(refused('lock-2', 4, 5))
   expect(decide(shell, 'lock-1', 4).reply).toBe('done')
+})
+
+test("a user's fences do not evict another user's", () => {
+  const shell = beginShell(limitedMemory(10_000, 50))
+  decide(shell, 'payments', 5)
+  for (let lock = 0; lock < 1_000; lock++) decide(shell, `lock-${lock}`, 5, 1, undefined, 'mallory')
+  expect(shell.memory.fences.usedBytes).toBeLessThan(6_000)
+  expect(decide(replayed(shell.checkpoint()), 'payments', 4)).toEqual(refused('payments', 4, 5))
 })

@@ -20,6 +20,7 @@ import { fenceProblem, neverGivenProblem } from './fence-problem.ts'
 import type { SourceLimit, SourcePosition, SourceSlice } from './inbox.ts'
 import { isKeyRefusal, keyProblem } from './key-problem.ts'
 import { MachineShell } from './machine-shell.ts'
+import { MemoryBudget, type MemoryUsage } from './memory-budget.ts'
 import type { OutgoingEffects } from './outcome.ts'
 import { type ShellEvent, shellCodec } from './own-event.ts'
 import { PoisonPills } from './poison-pills.ts'
@@ -85,6 +86,8 @@ interface SystemHostOptions<Command, Event, Reply, Query> {
   readonly batchBytesMax: number
   readonly commitTimeoutMs?: number
   readonly sizes?: SystemSizes
+  /** Default: unlimited. */
+  readonly budget?: MemoryBudget
 }
 
 /** The time after which moments are told again that the machine could not take. */
@@ -100,6 +103,7 @@ type Shell<Command, Event, Reply, Query> = MachineShell<Command, Event, Reply, Q
 
 /** The host of a system on the log: one machine in its shell for each led partition, and who works for them. */
 export class SystemHost<Command, Event, Reply, Query = never> implements SourceTakers {
+  readonly budget: MemoryBudget
   readonly #host: MachineHost<
     ShellCommand<Command>,
     ShellEvent<Event>,
@@ -111,10 +115,12 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
   readonly #options: SystemHostOptions<Command, Event, Reply, Query>
   /** By partition of the system's topic. */
   readonly #pills = new Map<number, PoisonPills>()
+  readonly #partitionOf = new WeakMap<object, number>()
   #isClosed = false
 
   constructor(options: SystemHostOptions<Command, Event, Reply, Query>) {
     this.#options = options
+    this.budget = options.budget ?? new MemoryBudget()
     this.#host = new MachineHost({
       ...options,
       codec: shellCodec(options.codec),
@@ -147,7 +153,8 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
       onDue: (ids) => moments.tell(ids),
       onLost: () => runtime.restart(),
     })
-    const machine = begin(agenda, leastNumberIn(epoch))
+    const memory = this.budget.open()
+    const machine = begin(agenda, leastNumberIn(epoch), memory)
     let worker: SystemWorker | undefined
     const shell: Shell<Command, Event, Reply, Query> = new MachineShell(
       machine,
@@ -155,7 +162,9 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
       this.#pillsOf(partition),
       batchBytesMax,
       sizes,
+      memory,
     )
+    this.#partitionOf.set(shell, partition)
     const moments = new DueMoments({
       shell,
       lookups: this.#options.lookups,
@@ -330,6 +339,22 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
   /** The values of one of these metrics, in all machines that are led here. */
   *samples(metric: string): Iterable<SystemSample> {
     for (const machine of this.machines()) yield* machine.samples(metric)
+  }
+
+  /** The memory pools of the partitions that are led here. */
+  *memoryUsage(): Iterable<MemoryUsage> {
+    for (const shell of this.machines())
+      for (const [pool, { usedBytes, limits }] of Object.entries(shell.memory)) {
+        const capacityBytes = limits.capacityBytes()
+        if (capacityBytes > 0)
+          yield { partition: this.#partitionOf.get(shell)!, pool, usedBytes, capacityBytes }
+      }
+  }
+
+  /** See `SystemNow.isBlocked`. */
+  blockedTargetCount(): number {
+    const nowMs = this.environment.monotonicMs()
+    return [...this.machines()].reduce((count, { shares }) => count + shares.blockedCount(nowMs), 0)
   }
 
   /** Partition whose machine answers for `key`; null while the topic is not there. */

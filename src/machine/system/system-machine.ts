@@ -2,6 +2,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import type { DecodedRecord, RecordHeader } from '../../protocol/records.ts'
 import type { Decision, Now } from '../machine.ts'
 import type { Agenda } from '../moments/agenda.ts'
+import type { PartitionMemory } from './memory-budget.ts'
 import type { SourceConfig } from './source-config.ts'
 import type { SystemSample } from './system-metric.ts'
 
@@ -56,8 +57,8 @@ export interface SystemNow extends Now {
    * events of the decision that answers it, also where it would else be in memory for a while.
    */
   isKept(ticket: number): boolean
-  /** Bytes of effects that are not known to be there yet. */
-  readonly owedBytes: number
+  /** Whether a target is unavailable and has filled its share of the outbox. Postpone or drop the work that would write to it. */
+  isBlocked(target: PartitionId): boolean
   /** The offset before which the machine has taken all of a source; null: it has taken nothing yet. */
   positionOf(source: PartitionId): number | null
   /** The same for a whole topic, by its name; null: there is none. Goes through all sources. */
@@ -121,8 +122,8 @@ export interface SystemMachine<Command, Event, Reply, Query = never> {
   resume?(now: SystemNow): SystemDecision<Command, Event, Reply>
   /** Must be there where the system has sources. A record of one, each once and in the order of its partition. Has no ticket, and nobody to answer. */
   take?(record: SourceRecord, now: SystemNow): SystemDecision<Command, Event, Reply>
-  /** There is no room for more of its sources: they wait. */
-  readonly isFull?: boolean
+  /** Whether there is no memory for a slice with this digest. The source is then read again later; other sources continue. */
+  isFull?(digest: unknown): boolean
   /**
    * Takes its part of a digest in the place of records (see SourceDigest) by these events. null: it has to be told of each record by itself, and is then
    * asked again with a digest that is fine, which it takes.
@@ -167,8 +168,9 @@ export interface SystemMachine<Command, Event, Reply, Query = never> {
   undeliverable?(effect: Effect, now: SystemNow): SystemDecision<Command, Event, Reply>
 }
 
-/** Makes the machine of one partition, without state. Fencing tokens that it gives are to be above `leastToken` too, since its log may have been restored. */
+/** Makes the machine of one partition, without state. Fencing tokens that it gives are to be above `leastToken` too, since its log may have been restored. It charges its state to `memory.state`. */
 export type BeginSystem<Command, Event, Reply, Query = never> = (
   agenda: Agenda,
-  leastToken?: number,
+  leastToken: number,
+  memory: PartitionMemory,
 ) => SystemMachine<Command, Event, Reply, Query>

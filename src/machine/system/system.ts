@@ -13,6 +13,7 @@ import type { InternalTopic } from '../internal-topic.ts'
 import type { EventCodec } from '../machine.ts'
 import type { Agenda } from '../moments/agenda.ts'
 import type { Caller } from '../runtime.ts'
+import { MemoryBudget, type MemoryConfig, type MemorySplit, type PartitionMemory } from './memory-budget.ts'
 import type { RecordLookups } from './record-lookups.ts'
 import type { EffectTargets } from './sender.ts'
 import type { SourceConfig } from './source-config.ts'
@@ -74,6 +75,9 @@ type ReadingMachine<Command, Event, Reply, Query> = AskedMachine<Command, Event,
 type DigestingMachine<Command, Event, Reply, Query> = AskedMachine<Command, Event, Reply, Query> &
   Required<Pick<SystemMachine<Command, Event, Reply, Query>, 'takeDigest'>>
 
+/** See `BeginSystem`. */
+type Begin<Machine> = (agenda: Agenda, leastToken: number, memory: PartitionMemory) => Machine
+
 /** A system on the log, as its author describes it. `begin` makes the machine of one partition, without state. */
 type SystemDefinition<Command, Event, Reply, Query, Machine> = SystemDescription<
   Command,
@@ -84,10 +88,7 @@ type SystemDefinition<Command, Event, Reply, Query, Machine> = SystemDescription
   (
     | {
         readonly sources?: never
-        readonly begin: (
-          agenda: Agenda,
-          leastToken?: number,
-        ) => AskedMachine<Command, Event, Reply, Query> & Machine
+        readonly begin: Begin<AskedMachine<Command, Event, Reply, Query> & Machine>
         /**
          * Begins the work on the outside that the state of a machine asks for: once that serves, on the broker that leads it. The worker reads
          * the state and the topics that it needs, and changes the state by commands alone.
@@ -96,14 +97,11 @@ type SystemDefinition<Command, Event, Reply, Query, Machine> = SystemDescription
       }
     | {
         readonly sources: RecordSources
-        readonly begin: (agenda: Agenda, leastToken?: number) => ReadingMachine<Command, Event, Reply, Query>
+        readonly begin: Begin<ReadingMachine<Command, Event, Reply, Query>>
       }
     | {
         readonly sources: DigestedSources
-        readonly begin: (
-          agenda: Agenda,
-          leastToken?: number,
-        ) => DigestingMachine<Command, Event, Reply, Query>
+        readonly begin: Begin<DigestingMachine<Command, Event, Reply, Query>>
       }
   )
 
@@ -113,6 +111,8 @@ interface SystemDescription<Command, Event, Reply, Query> {
   /** The number of partitions of its topic, for good: keys would change their machines. */
   readonly partitionCount: number
   readonly codec: EventCodec<Event>
+  /** Overrides of how the service's memory is divided. */
+  readonly memorySplit?: Partial<MemorySplit>
   /** Paths that the broker's HTTP listener serves for it. They ask the machines through `port`. */
   routes?(port: RoutePort<Command, Reply, Query>): readonly HttpRoute[]
   /**
@@ -200,6 +200,11 @@ export class SystemPort<Command, Reply, Query = never> {
     return this.#host?.environment ?? null
   }
 
+  /** See `MemoryBudget.cacheBytes`. Unlimited until the service is hosted. */
+  get cacheBytes(): number {
+    return this.#host?.budget?.cacheBytes ?? Number.POSITIVE_INFINITY
+  }
+
   /** The way to send requests to the outside; null: the system is not hosted yet. */
   get sender(): HttpSender | null {
     return this.#sender
@@ -240,6 +245,7 @@ export interface RoutePort<Command, Reply, Query = never>
 /** The host of a system as a port asks it. */
 interface SystemAsked<Command, Reply, Query> {
   readonly environment: Environment
+  readonly budget?: MemoryBudget
   isUnused(): Promise<boolean>
   leads(key: string): boolean
   submit(
@@ -270,6 +276,7 @@ interface SystemSurroundings {
   readonly logger: Logger
   readonly batchBytesMax: number
   readonly sizes?: SystemSizes
+  readonly memory: MemoryConfig
 }
 
 /** A system of whatever kind, for whoever hosts it. */
@@ -302,6 +309,9 @@ export type OpenSystem = Pick<
   | 'overloads'
   | 'metrics'
   | 'samples'
+  | 'budget'
+  | 'memoryUsage'
+  | 'blockedTargetCount'
   | 'partitionCount'
   | 'partitionOf'
   | 'positionOf'
@@ -356,6 +366,7 @@ export function defineSystem<
         codec,
         begin,
         metrics,
+        budget: new MemoryBudget(name, partitionCount, surroundings.memory, definition.memorySplit),
         withdrawalOf: definition.withdrawalOf,
         // Every machine here was begun by this definition.
         beginWorker: beginWorker && ((machine, around) => beginWorker(machine as Machine, around)),

@@ -1,0 +1,122 @@
+import { ByteAccount } from '../../base/byte-account.ts'
+
+/** The level at which an allocation was rejected: the whole pool, one user's share, or one resource's share. */
+export type MemoryLevel = 'budget' | 'user' | 'resource'
+
+/** The limits of a pool. They are read at each allocation, so a config change applies at once. */
+export interface PoolLimits {
+  capacityBytes(): number
+  /** The percentage that a user may take of the memory that other users leave free. */
+  userPercent(user: string): number
+  /** The percentage that a resource may take of the memory that its user's other resources leave free. */
+  resourcePercent(): number
+  /** Counts a rejection and returns the error text, which names the config. */
+  reject(level: MemoryLevel, user: string, resource: string): string
+}
+
+/** The user that is charged for state without a known owner. */
+export const NO_USER = ''
+
+const UNLIMITED: PoolLimits = {
+  capacityBytes: () => Number.POSITIVE_INFINITY,
+  userPercent: () => 100,
+  resourcePercent: () => 100,
+  reject: () => 'out of memory',
+}
+
+/**
+ * The memory of one service partition for one purpose, divided between users. A user may take a percentage of what the other users leave
+ * free, so some memory stays free for the next user (dynamic thresholds: Choudhury and Hahne, IEEE/ACM ToN 6(2), 1998).
+ *
+ * `add` never fails, so existing state always loads. Check `fits` in `decide`, and call `add` in `apply`.
+ */
+export class MemoryPool extends ByteAccount {
+  readonly limits: PoolLimits
+  /** The users that have bytes in the pool. */
+  readonly users = new Map<string, MemoryAccount>()
+  readonly #newStateShare: number
+
+  /** `reservePercent`: the part of the pool that only existing state may use. See `MemoryAccount.canGrow`. */
+  constructor(limits: PoolLimits = UNLIMITED, reservePercent = 0) {
+    super(Number.POSITIVE_INFINITY)
+    this.limits = limits
+    this.#newStateShare = 1 - reservePercent / 100
+  }
+
+  /** The bytes that are left for new state. Negative if the pool is over its limit. */
+  get freeBytes(): number {
+    return this.limits.capacityBytes() * this.#newStateShare - this.usedBytes
+  }
+
+  /** Returns a user's account. An empty account is forgotten, so keep a reference only while it holds your bytes. */
+  of(user: string | null | undefined): MemoryAccount {
+    return this.users.get(user ?? NO_USER) ?? new MemoryAccount(this, user ?? NO_USER)
+  }
+}
+
+/** The share of a pool that belongs to one user, or to one of that user's resources. */
+export class MemoryAccount extends ByteAccount {
+  readonly user: string
+  readonly #pool: MemoryPool
+  /** The user's account if this is a resource's account, otherwise null. */
+  readonly #parent: MemoryAccount | null
+  readonly #resource: string
+
+  constructor(pool: MemoryPool, user: string, parent: MemoryAccount | null = null, resource = '') {
+    super(Number.POSITIVE_INFINITY, parent ?? pool)
+    this.user = user
+    this.#pool = pool
+    this.#parent = parent
+    this.#resource = resource
+  }
+
+  /** Opens an account for a resource that other users' traffic can fill. `name` appears in errors, such as `counter namespace views`. */
+  resource(name: string): MemoryAccount {
+    return new MemoryAccount(this.#pool, this.user, this, name)
+  }
+
+  /** The bytes that are left for new state. Negative if the account is over its limit. */
+  get freeBytes(): number {
+    const { limits } = this.#pool
+    const percent = this.#parent === null ? limits.userPercent(this.user) : limits.resourcePercent()
+    const availableBytes = (this.#parent ?? this.#pool).freeBytes + this.usedBytes
+    return (availableBytes * percent) / 100 - this.usedBytes
+  }
+
+  override fits(bytes: number): boolean {
+    return bytes <= 0 || bytes <= this.freeBytes
+  }
+
+  /**
+   * Whether existing state may grow in the background, where a rejection would drop data or stall work. Such growth may use the pool's
+   * reserve, and its limit does not shrink when other users add state.
+   */
+  canGrow(bytes: number): boolean {
+    const { limits, usedBytes: poolBytes } = this.#pool
+    const capacityBytes = limits.capacityBytes()
+    const userBytesMax = (capacityBytes * limits.userPercent(this.user)) / 100
+    return poolBytes + bytes <= capacityBytes && (this.#parent ?? this).usedBytes + bytes <= userBytesMax
+  }
+
+  /** Returns null if the bytes fit. Otherwise counts a rejection and returns the error text. */
+  rejection(bytes: number): string | null {
+    if (this.fits(bytes)) return null
+    const isUserFull = !(this.#parent ?? this).fits(bytes)
+    const level = bytes > this.#pool.freeBytes ? 'budget' : isUserFull ? 'user' : 'resource'
+    return this.#pool.limits.reject(level, this.user, this.#resource)
+  }
+
+  override add(bytes: number): void {
+    const wasEmpty = this.usedBytes === 0
+    super.add(bytes)
+    if (this.#parent !== null || bytes === 0) return
+    if (wasEmpty) this.#pool.users.set(this.user, this)
+    else if (this.usedBytes === 0) this.#pool.users.delete(this.user)
+  }
+}
+
+/** An upper bound for the heap that a string's characters use. V8 needs two bytes each if any character is outside Latin-1. */
+export function textBytes(text: string): number {
+  for (let index = 0; index < text.length; index++) if (text.charCodeAt(index) > 0xff) return 2 * text.length
+  return text.length
+}
