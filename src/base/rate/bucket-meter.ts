@@ -1,4 +1,4 @@
-import type { Meter, Row } from './meter.ts'
+import type { Meter, Row, Use } from './meter.ts'
 
 /**
  * A token bucket, which is a leaky bucket and GCRA (ITU-T I.371) as well: `limit` tokens come in evenly in each `windowMs`, and `burst`
@@ -8,6 +8,7 @@ import type { Meter, Row } from './meter.ts'
  * In any stretch of time it lets pass what comes in meanwhile and one burst: with a burst of `limit`, up to twice that in a window.
  */
 export class BucketMeter implements Meter {
+  readonly kind = 'bucket'
   readonly width = 1
   readonly limit: number
   readonly #stepsPerMs: number
@@ -41,6 +42,10 @@ export class BucketMeter implements Meter {
   charge(row: Row, cost: number, nowMs: number): void {
     const steps = this.#missing(row, nowMs) + cost * this.#stepsPerToken
     row.cells[row.at] = nowMs + Math.min(this.#stepsMax, Math.max(0, steps)) / this.#stepsPerMs
+  }
+
+  uses(row: Row, nowMs: number): readonly Use[] {
+    return [[nowMs, this.#missing(row, nowMs) / this.#stepsPerToken]]
   }
 
   /** Steps until it is full. */

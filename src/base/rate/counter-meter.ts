@@ -1,4 +1,4 @@
-import type { Meter, Row } from './meter.ts'
+import type { Meter, Row, Use } from './meter.ts'
 
 /** The way in which the oldest part of a window counts, of which a piece has left it. */
 export type Rounding = 'interpolate' | 'conservative'
@@ -13,6 +13,7 @@ const PARTS = 2
  * more than `limit`. A row is the number of the newest part since 1970, the total, and the counts.
  */
 export class CounterMeter implements Meter {
+  readonly kind = 'sliding'
   readonly width: number
   readonly limit: number
   readonly #partCount: number
@@ -80,6 +81,19 @@ export class CounterMeter implements Meter {
       cells[at + TOTAL]! += change
       left -= change
     }
+  }
+
+  /** Dates the uses of each sub-window at its last millisecond, so that none is freed early. */
+  uses(row: Row, nowMs: number): readonly Use[] {
+    const { cells, at } = row
+    const oldest = cells[at + NEWEST]! - this.#partCount
+    const expired = cells[at + TOTAL]! - (this.limit - this.free(row, nowMs))
+    const uses: Use[] = []
+    for (let part = oldest; part <= oldest + this.#partCount; part++) {
+      const amount = cells[at + this.#placeOf(part)]! - (part === oldest ? expired : 0)
+      if (amount > 0) uses.push([Math.min(nowMs, Math.ceil((part + 1) * this.#partMs) - 1), amount])
+    }
+    return uses
   }
 
   #used({ cells, at }: Row, nowMs: number): number {

@@ -187,7 +187,7 @@ export function lengthMs(text: unknown): number | null {
   return ms <= LENGTH_MS_MAX ? ms : null
 }
 
-/** The arithmetic of a limit in which there is no problem. `debtMax`: how far a bucket can be in debt; see BucketMeter. */
+/** The arithmetic of a limit in which there is no problem. `debtMax`: see BucketMeter and LeaseMeter. */
 export function meterOf(definition: LimitDefinition, debtMax?: number): Meter {
   const { limit, window, burst, zone = 'UTC' } = definition
   const { parts = PARTS_DEFAULT, rounding = 'interpolate' } = definition
@@ -210,6 +210,6 @@ export function meterOf(definition: LimitDefinition, debtMax?: number): Meter {
         ? new LogMeter(limit, windowMs)
         : new CounterMeter(limit, windowMs, parts, rounding)
     case 'concurrency':
-      return new LeaseMeter(limit, lengthMs(definition.lease)!)
+      return new LeaseMeter(limit, lengthMs(definition.lease)!, debtMax)
   }
 }

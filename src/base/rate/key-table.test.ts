@@ -31,7 +31,7 @@ it('a table keeps the numbers of each key, however many there are', () => {
   expect(table.keyCount).toBe(kept.size)
   for (const [key, value] of kept) if (numberOf(table, key) !== value) expect.fail(key)
   expect(numberOf(table, 'key 20000')).toBeNull()
-  expect(new Map([...table.rows()].map(({ key, row }) => [key, row.cells[row.at]!]))).toEqual(kept)
+  expect(new Map([...table.keys()].map((key) => [key, numberOf(table, key)]))).toEqual(kept)
 })
 
 it('a table of many numbers a key copies few of them when it grows', () => {

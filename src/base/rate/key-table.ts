@@ -16,6 +16,12 @@ interface KeyRow extends Row {
   changed(): void
 }
 
+/** A key of a table that is being emptied. `isChanged`: `takeChanged` has not returned its latest change. */
+export interface DrainedKey {
+  readonly key: string
+  readonly isChanged: boolean
+}
+
 /** Copying and sorting anew so many keys takes less than a millisecond. */
 const SHARD_KEYS_MAX = 8_192
 /** Standard deviations of the number of keys that fall to a shard: one in 30,000 has more. */
@@ -76,7 +82,7 @@ export class KeyTable {
     return this.#open(key, IS_CHANGED)
   }
 
-  /** Sets the whole row of a key, as `takeChanged` or `rows` has told it. */
+  /** Sets the whole row of a key, as `takeChanged` returned it. */
   restore(key: string, cells: ArrayLike<number>): void {
     const row = this.#open(key, 0)
     row.cells.set(cells, row.at)
@@ -95,11 +101,22 @@ export class KeyTable {
     return true
   }
 
-  /** All keys that are there now and still are when it is their turn, with their rows. To be gone through at leisure. */
-  *rows(): Generator<{ readonly key: string; readonly row: Row }, void, undefined> {
-    for (const shard of this.#shards) {
-      const count = shard?.count ?? 0
-      for (let slot = 0; slot < count; slot++) yield { key: shard!.keys[slot]!, row: shard!.rowOf(slot) }
+  /** Iterates over the keys that exist now, also if the table is drained meanwhile. May include later keys. */
+  keys(): Iterable<string> {
+    const lists = this.#shards.map((shard) => shard?.keys ?? [])
+    return (function* () {
+      for (const keys of lists)
+        for (let slot = 0, count = keys.length; slot < count; slot++) yield keys[slot]!
+    })()
+  }
+
+  /** Iterates over all keys, and frees each shard after its last key. Do not add keys meanwhile. */
+  *drain(): Generator<DrainedKey, void, undefined> {
+    for (const [index, shard] of this.#shards.entries()) {
+      if (shard === undefined) continue
+      for (const [slot, key] of shard.keys.entries()) yield { key, isChanged: shard.takeChange(slot) }
+      this.#shards[index] = undefined
+      shard.close()
     }
   }
 
@@ -166,6 +183,13 @@ class Shard {
   rowOf(slot: number): KeyRow {
     const first = (slot >> this.#blockBits) << this.#blockBits
     return new SlotRow(this, slot, this.#blocks[slot >> this.#blockBits]!, (slot - first) * this.#width)
+  }
+
+  /** Returns the shard's memory to the account. */
+  close(): void {
+    const slotBytes = (this.#links.length / 2) * (BYTES_PER_KEY + BYTES_PER_CELL * this.#width)
+    this.#room.account.add(-this.keys.reduce((bytes, key) => bytes + key.length, slotBytes))
+    this.#counts.keys -= this.count
   }
 
   /** -1: the key is not there. */

@@ -1,5 +1,5 @@
-import { type KeyRoom, KeyTable } from './key-table.ts'
-import { type Meter, newRow, type Row, type Verdict, verdictOf } from './meter.ts'
+import { type DrainedKey, type KeyRoom, KeyTable } from './key-table.ts'
+import { convertRow, type Meter, newRow, type Row, type Verdict, verdictOf } from './meter.ts'
 
 /** The kinds of numbers that a limit keeps of a key: what it has used, and until when it is blocked. */
 type Kept = 'use' | 'block'
@@ -14,15 +14,35 @@ export interface KeptRow {
 /** The moment at which a block ends, and how long it was to last. */
 const BLOCK_WIDTH = 2
 
+/** A table that was filled under an earlier definition, and the change that ended that definition. */
+interface RetiredTable {
+  readonly table: KeyTable
+  readonly drain: Iterator<DrainedKey, void>
+  readonly from: Meter
+  readonly to: Meter
+  readonly atMs: number
+}
+
+/** The work of converting one key, in addition to its cells. */
+const KEY_WORK = 40
+/** The work of one call to `convertSome`: one or two milliseconds. */
+const CONVERT_WORK_MAX = 40_000
+/** The most changes whose conversion may be pending, since a lookup can pass through all of them. */
+const RETIRED_MAX = 4
+
 /**
  * One limit for each of many keys. What it keeps of a key are a few numbers; where there is no room for more keys, whoever was not asked
  * about for a long time begins anew.
  */
 export class KeyedLimit {
-  readonly #room: KeyRoom
+  #room: KeyRoom
   #meter: Meter
-  readonly #unused: Row
-  readonly #use: KeyTable
+  #unused: Row
+  #use: KeyTable
+  /** Oldest first. The newest table that has a key holds its usage. */
+  readonly #retired: RetiredTable[] = []
+  /** The evictions from earlier tables. */
+  #evictionCount = 0
   /** null: nobody was blocked yet. */
   #blocks: KeyTable | null = null
 
@@ -33,12 +53,13 @@ export class KeyedLimit {
     this.#use = new KeyTable(meter.width, room)
   }
 
+  /** Approximate during a conversion. */
   get keyCount(): number {
-    return this.#use.keyCount
+    return this.#retired.reduce((count, { table }) => Math.max(count, table.keyCount), this.#use.keyCount)
   }
 
   get evictionCount(): number {
-    return this.#use.evictionCount
+    return this.#evictionCount + this.#use.evictionCount
   }
 
   /** The numbers that are kept of the use of one key. */
@@ -56,14 +77,84 @@ export class KeyedLimit {
     return this.#meter.endOf?.(nowMs) ?? Number.POSITIVE_INFINITY
   }
 
-  /** Goes on by another arithmetic that keeps the same numbers: what was used counts on. */
+  get meter(): Meter {
+    return this.#meter
+  }
+
+  /** Replaces the meter without touching the rows. The new meter must have the same row layout. */
   changeMeter(meter: Meter): void {
     this.#meter = meter
   }
 
+  /**
+   * Switches to any other meter and key cap, and keeps the units that each key has used at `nowMs`. There can be
+   * millions of keys, so each is converted on its next use or by `convertSome`, with the same result.
+   */
+  convertTo(meter: Meter, keysMax: number, nowMs: number): void {
+    const table = this.#use
+    this.#retired.push({ table, drain: table.drain(), from: this.#meter, to: meter, atMs: nowMs })
+    this.#evictionCount += table.evictionCount
+    this.#room = { ...this.#room, keysMax }
+    this.#meter = meter
+    this.#unused = newRow(meter)
+    this.#use = new KeyTable(meter.width, this.#room)
+    this.convertSome(nowMs)
+  }
+
+  get isConverting(): boolean {
+    return this.#retired.length > 0
+  }
+
+  /** False while too many conversions are pending: postpone the next `convertTo`. */
+  get canConvert(): boolean {
+    return this.#retired.length < RETIRED_MAX
+  }
+
+  /** Continues pending conversions for a few milliseconds at most. Drops keys that have no usage at `nowMs`. */
+  convertSome(nowMs: number): void {
+    const keyWork = this.#retired.reduce((work, { from, to }) => work + KEY_WORK + from.width + to.width, 0)
+    for (let work = 0; work < CONVERT_WORK_MAX && this.isConverting; work += keyWork) {
+      const { done, value } = this.#retired[0]!.drain.next()
+      if (done === true) this.#retired.shift()
+      else if (this.#use.findAgain(value.key) === null) {
+        const row = this.#converted(value.key)!
+        // An empty row is kept if it still has to be persisted, as after a reset.
+        if (value.isChanged || this.#isUsed(row, nowMs)) this.#store(value.key, row)
+      }
+    }
+  }
+
+  /** A copy of a key's row in the retired tables, converted to the current meter; null if there is none. */
+  #converted(key: string): Row | null {
+    let row: Row | null = null
+    for (const { table, from, to, atMs } of this.#retired) {
+      row = table.findAgain(key) ?? row
+      if (row !== null) row = convertRow(from, row, to, atMs)
+    }
+    return row
+  }
+
+  #store(key: string, { cells }: Row): void {
+    const row = this.#use.open(key)
+    row.cells.set(cells, row.at)
+  }
+
+  #isUsed(row: Row, nowMs: number): boolean {
+    this.#meter.settle(row, nowMs)
+    return this.#meter.free(row, nowMs) < this.#meter.limit
+  }
+
+  /** Returns the table of usage, after moving the key into it if its conversion was pending. */
+  #tableWith(key: string): KeyTable {
+    if (this.#retired.length === 0 || this.#use.findAgain(key) !== null) return this.#use
+    const row = this.#converted(key)
+    if (row !== null) this.#store(key, row)
+    return this.#use
+  }
+
   /** Uses `cost` where that is left. A cost of 0 only looks. */
   check(key: string, cost: number, nowMs: number): Verdict {
-    const found = this.#use.find(key)
+    const found = this.#tableWith(key).find(key)
     let row: Row = found ?? this.#unused
     this.#meter.settle(row, nowMs)
     const waitMs = Math.max(this.#meter.waitMs(row, cost, nowMs), this.#blockedMs(key, nowMs))
@@ -79,7 +170,7 @@ export class KeyedLimit {
 
   /** ms until `cost` is left beside what is `reserved` for others: 0 where it is, Infinity where it never will be. */
   waitMs(key: string, cost: number, reserved: number, nowMs: number): number {
-    const row = this.#use.find(key) ?? this.#unused
+    const row = this.#tableWith(key).find(key) ?? this.#unused
     this.#meter.settle(row, nowMs)
     const waitMs = this.#meter.waitMs(row, cost === 0 ? 0 : cost + reserved, nowMs)
     return Math.max(waitMs, this.#blockedMs(key, nowMs))
@@ -87,7 +178,7 @@ export class KeyedLimit {
 
   /** How a key stands, where a cost had to wait for `waitMs`. */
   verdict(key: string, waitMs: number, reserved: number, nowMs: number): Verdict {
-    const row = this.#use.findAgain(key) ?? this.#unused
+    const row = this.#tableWith(key).findAgain(key) ?? this.#unused
     this.#meter.settle(row, nowMs)
     return this.#verdictOf(key, row, waitMs, reserved, nowMs)
   }
@@ -102,7 +193,7 @@ export class KeyedLimit {
   /** Uses `cost`, whether it is left or not; a negative one gives back. */
   charge(key: string, cost: number, nowMs: number): void {
     if (cost === 0) return
-    const row = this.#use.open(key)
+    const row = this.#tableWith(key).open(key)
     this.#meter.settle(row, nowMs)
     this.#meter.charge(row, cost, nowMs)
   }
@@ -114,7 +205,7 @@ export class KeyedLimit {
 
   /** Ends a lease. False: it had ended, or uses of this limit have none. */
   release(key: string, lease: number, nowMs: number): boolean {
-    if (this.#use.find(key) === null) return false
+    if (this.#tableWith(key).find(key) === null) return false
     return this.#meter.release?.(this.#use.open(key), lease, nowMs) ?? false
   }
 
@@ -127,7 +218,7 @@ export class KeyedLimit {
 
   /** The key begins anew: nothing is used, and it is not blocked. */
   reset(key: string): void {
-    for (const table of [this.#use, this.#blocks]) {
+    for (const table of [this.#tableWith(key), this.#blocks]) {
       if (table === null || table.find(key) === null) continue
       const { cells, at } = table.open(key)
       cells.fill(0, at, at + (table === this.#use ? this.#meter.width : BLOCK_WIDTH))
@@ -141,25 +232,27 @@ export class KeyedLimit {
   }
 
   /**
-   * All keys that are used or blocked, each as it is when it is asked for; see KeyTable.rows. null: a key of which nothing is used. `now`
+   * All keys that are used or blocked, each as it is when it is asked for; see KeyTable.keys. null: a key of which nothing is used. `now`
    * tells the time of that, since to settle a row at an earlier one would take away what was used since.
    */
   *rows(now: () => number): Generator<KeptRow | null, void, undefined> {
-    for (const { key, row } of this.#use.rows()) {
+    const lists = [...this.#retired.map(({ table }) => table.keys()), this.#use.keys()]
+    for (const keys of lists)
+      for (const key of keys) {
+        const nowMs = now()
+        const row = this.#use.findAgain(key) ?? this.#converted(key)
+        yield row !== null && this.#isUsed(row, nowMs) ? this.#keptRow('use', key, row, nowMs) : null
+      }
+    for (const key of this.#blocks?.keys() ?? []) {
       const nowMs = now()
-      this.#meter.settle(row, nowMs)
-      const isUsed = this.#meter.free(row, nowMs) < this.#meter.limit
-      yield isUsed ? this.#keptRow('use', key, row, nowMs) : null
-    }
-    for (const { key, row } of this.#blocks?.rows() ?? []) {
-      const nowMs = now()
+      const row = this.#blocks!.findAgain(key)!
       yield row.cells[row.at]! > nowMs ? this.#keptRow('block', key, row, nowMs) : null
     }
   }
 
   /** The numbers of one key, whether anything of it is used or not. */
   rowsOf(key: string, nowMs: number): readonly KeptRow[] {
-    const rows = [this.#keptRow('use', key, this.#use.find(key) ?? this.#unused, nowMs)]
+    const rows = [this.#keptRow('use', key, this.#tableWith(key).find(key) ?? this.#unused, nowMs)]
     const block = this.#blocks?.find(key) ?? null
     if (block !== null) rows.push(this.#keptRow('block', key, block, nowMs))
     return rows

@@ -15,12 +15,14 @@ const STEP_MS = 1 / 128
  * so far that no two of a key are the same.
  */
 export class LeaseMeter implements Meter {
+  readonly kind = 'lease'
   readonly width: number
   readonly limit: number
   readonly #leaseMs: number
 
-  constructor(limit: number, leaseMs: number) {
-    this.width = limit + 1
+  /** `debtMax`: slots beyond the limit, for leases that were granted before the limit was lowered. */
+  constructor(limit: number, leaseMs: number, debtMax = 0) {
+    this.width = limit + debtMax + 1
     this.limit = limit
     this.#leaseMs = leaseMs
   }
@@ -33,8 +35,8 @@ export class LeaseMeter implements Meter {
   }
 
   free({ cells, at }: Row, nowMs: number): number {
-    let count = 0
-    for (let place = at + 1; place < at + this.width; place++) if (cells[place]! <= nowMs) count++
+    let count = this.limit
+    for (let place = at + 1; place < at + this.width; place++) if (cells[place]! > nowMs) count--
     return count
   }
 
@@ -42,14 +44,14 @@ export class LeaseMeter implements Meter {
     if (cost > this.limit) return Number.POSITIVE_INFINITY
     if (cost <= this.free(row, nowMs)) return 0
     const ends = row.cells.slice(row.at + 1, row.at + this.width).sort()
-    return ends[cost - 1]! - nowMs
+    return ends[ends.length - this.limit + cost - 1]! - nowMs
   }
 
   charge(row: Row, cost: number, nowMs: number): void {
     const { cells, at } = row
     if (cost > 0) cells[at] = Math.max(nowMs + this.#leaseMs, cells[at]! + STEP_MS)
     let left = Math.abs(cost)
-    for (let place = at + this.limit; place > at && left > 0; place--) {
+    for (let place = at + this.width - 1; place > at && left > 0; place--) {
       if (cells[place]! <= nowMs !== cost > 0) continue
       cells[place] = cost > 0 ? cells[at]! : 0
       left--

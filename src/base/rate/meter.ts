@@ -4,11 +4,16 @@ export interface Row {
   readonly at: number
 }
 
+/** Units that a key has used, and when. */
+export type Use = readonly [atMs: number, amount: number]
+
 /**
  * The arithmetic of one limit. It has no state but rows that others keep, and no clock: `nowMs` is in ms since 1970 and may step back,
  * after which a row is right again within the time that its limit looks back. Costs are whole numbers.
  */
 export interface Meter {
+  /** How used units come back: continuously, all at the end of a window, one window after their use, or on release. */
+  readonly kind: 'bucket' | 'fixed' | 'sliding' | 'lease'
   /** The number of cells in a row. */
   readonly width: number
   /** The most that can be used at once. */
@@ -21,6 +26,8 @@ export interface Meter {
   waitMs(row: Row, cost: number, nowMs: number): number
   /** Uses `cost`, whether it is left or not. A negative one gives back what was used last. */
   charge(row: Row, cost: number, nowMs: number): void
+  /** The uses that still count in a settled row, oldest first. Absent if the meter does not know more than `free` returns. */
+  uses?(row: Row, nowMs: number): readonly Use[]
   /** The end of the window that a moment lies in, where what was used in it counts no more; left out where windows slide. */
   endOf?(nowMs: number): number
   /** The numbers of a row in a shorter form, to be kept elsewhere, where there is one. What is over by `nowMs` is left out. */
@@ -56,6 +63,25 @@ export function verdictOf(meter: Meter, row: Row, waitMs: number, reserved: numb
     resetMs: isUnused ? 0 : Math.ceil(meter.waitMs(row, more, nowMs)),
     retryAfterMs: Math.ceil(waitMs),
   }
+}
+
+/**
+ * Converts a row to another meter, so that the same number of units counts as used at `nowMs`. Between sliding
+ * windows, each use keeps its time. Leases convert only to leases. Settles `row`.
+ */
+export function convertRow(from: Meter, row: Row, to: Meter, nowMs: number): Row {
+  const converted = newRow(to)
+  from.settle(row, nowMs)
+  if (from.kind === 'lease' || to.kind === 'lease') {
+    if (from.kind === to.kind) to.unpack!(converted, from.packed!(row, nowMs))
+    return converted
+  }
+  for (const [usedMs, amount] of from.uses?.(row, nowMs) ?? [[nowMs, from.limit - from.free(row, nowMs)]]) {
+    const atMs = to.kind === 'sliding' ? usedMs : nowMs
+    to.settle(converted, atMs)
+    to.charge(converted, to.kind === 'bucket' ? amount : Math.ceil(amount), atMs)
+  }
+  return converted
 }
 
 /** A row of which nothing is used, by itself. */

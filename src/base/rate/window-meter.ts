@@ -13,6 +13,7 @@ export function evenWindows(windowMs: number): WindowEnd {
  * A row is the end of the window and what was used in it.
  */
 export class WindowMeter implements Meter {
+  readonly kind = 'fixed'
   readonly width = 2
   readonly limit: number
   readonly #endOf: WindowEnd
@@ -24,10 +25,9 @@ export class WindowMeter implements Meter {
 
   settle({ cells, at }: Row, nowMs: number): void {
     if (cells[at] === 0) return
-    const endMs = this.#endOf(nowMs)
+    if (cells[at]! <= nowMs) cells[at + 1] = 0
     // Where the clock has gone back, what was used counts in the window that it has gone to.
-    if (cells[at]! < endMs) cells[at + 1] = 0
-    cells[at] = cells[at + 1] === 0 ? 0 : endMs
+    cells[at] = cells[at + 1] === 0 ? 0 : Math.min(cells[at]!, this.#endOf(nowMs))
   }
 
   free({ cells, at }: Row): number {

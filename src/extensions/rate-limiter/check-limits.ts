@@ -1,5 +1,5 @@
 import type { Verdict } from '../../base/rate/meter.ts'
-import type { Lease, LimitCheck, Target } from './limit-check.ts'
+import type { Action, Lease, LimitCheck, Target } from './limit-check.ts'
 import type { Rule } from './rule.ts'
 
 /** The answer to one check. */
@@ -82,29 +82,36 @@ export function checkLevels(
   const { cost, action, priority } = check
   if (levels.length === 0) return UNLIMITED
   if (levels.length === 1 && action.kind === 'check') return checkOne(levels[0]!, check, nowMs)
+  const isCheck = action.kind === 'check' || action.kind === 'consume'
   const asked = levels.map(({ limit, key }) => {
-    const waitMs = limit.waitMs(key, action.kind === 'check' ? cost : 0, priority, nowMs)
+    const waitMs = limit.waitMs(key, isCheck ? cost : 0, priority, nowMs)
     return { limit, key, waitMs }
   })
   const refusing = asked.filter(({ limit, waitMs }) => waitMs > 0 && limit.rule.shadow !== true)
-  const isCharged = action.kind === 'check' && refusing.length === 0 && cost > 0
+  const isAllowed = refusing.length === 0
   const leases: Lease[] = []
   let tightest: (Verdict & { readonly limit: AskedLimit }) | null = null
   for (const { limit, key, waitMs } of asked) {
-    if (isCharged && waitMs === 0) {
+    const isCharged =
+      isCheck && cost > 0 && ((isAllowed && waitMs === 0) || chargesRejected(limit.rule, action))
+    if (isCharged) {
       const lease = limit.charge(key, cost, nowMs)
       if (lease !== null) leases.push({ name: limit.rule.name, lease })
     }
     const verdict = limit.verdict(key, waitMs, priority, nowMs)
     // One that was kept from charging by another has nothing to count.
-    if (action.kind === 'check' && cost > 0 && (isCharged || waitMs > 0))
-      limit.count(key, cost, verdict, nowMs)
+    if (isCharged || (isCheck && cost > 0 && waitMs > 0)) limit.count(key, cost, verdict, nowMs)
     if (limit.rule.shadow !== true && (tightest === null || isTighter(verdict, limit, tightest)))
       tightest = { ...verdict, limit }
   }
   if (tightest === null) return { ...UNLIMITED, leases }
   const { limit, ...verdict } = tightest
   return { ...verdict, rule: limit.rule, refusedBy: refusing.map((one) => one.limit.rule.name), leases }
+}
+
+/** Whether a limit charges a check that is rejected. A rejected request is not in progress, so it takes no slot. */
+function chargesRejected(rule: Rule, action: Action): boolean {
+  return action.kind === 'consume' && rule.algorithm !== 'concurrency'
 }
 
 /** The same for one limit, as most checks have it: there may be very many, and this makes nothing that is not in the answer. */

@@ -7,7 +7,7 @@ import type { AskedLimit } from './check-limits.ts'
 import type { Action } from './limit-check.ts'
 import type { Notable } from './limit-events.ts'
 import { Matcher } from './pattern.ts'
-import { meterOfRule, type Rule, reservedFrom, syncMsOf } from './rule.ts'
+import { changeRule, keepsRows, meterOfRule, type Rule, reservedFrom, syncMsOf } from './rule.ts'
 import { Slices, sliceMaxOf } from './slices.ts'
 import { notableOf, type Tally } from './tally.ts'
 import { TopKeys } from './top-keys.ts'
@@ -47,6 +47,8 @@ export class HeldLimit implements AskedLimit {
   readonly secret: number
   /** The number of the change by which it came, in its machine. */
   readonly since: number
+  /** For `concurrency`: the highest limit so far, so that lowering the limit drops no lease. */
+  slotCount: number
   readonly keyed: KeyedLimit
   readonly topKeys: TopKeys
   readonly #account: ByteAccount
@@ -56,21 +58,29 @@ export class HeldLimit implements AskedLimit {
   #slices: Slices | null = null
   readonly #counts = { allowed: 0, near: 0, rejected: 0, shadow: 0 }
 
-  constructor(rule: Rule, secret: number, memory: ByteAccount, tell: Tell, since = 0) {
+  constructor(rule: Rule, secret: number, memory: ByteAccount, tell: Tell, since = 0, slotCount = 0) {
     this.rule = rule
     this.since = since
+    this.slotCount = slotCountOf(rule, slotCount)
     this.#tell = tell
     this.secret = secret
     this.#account = new ByteAccount(Number.POSITIVE_INFINITY, memory, OWN_BYTES)
     const room = { keysMax: rule.keys ?? KEYS_DEFAULT, secret: hashSecret(secret), account: this.#account }
-    this.keyed = new KeyedLimit(meterOfRule(rule), room)
+    this.keyed = new KeyedLimit(meterOfRule(rule, this.slotCount), room)
     this.topKeys = new TopKeys(this.#account)
     this.#matcher = new Matcher(rule.match)
   }
 
-  change(rule: Rule): void {
+  /** Whether changing to `rule` requires converting the recorded usage. */
+  needsConversion(rule: Rule): boolean {
+    return !keepsRows(this.keyed, this.rule, rule, meterOfRule(rule, slotCountOf(rule, this.slotCount)))
+  }
+
+  /** Replaces the rule. The units that each key has used at `nowMs` still count. */
+  change(rule: Rule, nowMs: number, slotCount = 0): void {
+    this.slotCount = slotCountOf(rule, Math.max(slotCount, this.slotCount))
+    changeRule(this.keyed, this.rule, rule, meterOfRule(rule, this.slotCount), nowMs)
     this.rule = rule
-    this.keyed.changeMeter(meterOfRule(rule))
     this.#matcher = new Matcher(rule.match)
   }
 
@@ -185,6 +195,10 @@ export class HeldLimit implements AskedLimit {
   get counts(): LimitCounts {
     return { ...this.#counts, keys: this.keyed.keyCount, evicted: this.keyed.evictionCount }
   }
+}
+
+function slotCountOf({ algorithm, limit }: Rule, before: number): number {
+  return algorithm === 'concurrency' ? Math.max(limit, before) : 0
 }
 
 const NOTABLE = ['near', 'rejected', 'shadow'] as const

@@ -24,6 +24,8 @@ export const ACTIONS = ['check', 'refund', 'penalty', 'reset', 'block', 'release
 /** The work of a request on the use of keys; all but `check` is done whatever is left. */
 export type Action =
   | { readonly kind: 'check' | 'refund' | 'penalty' | 'reset' }
+  /** A check that is charged even if it is rejected, because its cost may already have been incurred. */
+  | { readonly kind: 'consume' }
   | { readonly kind: 'block'; readonly forMs: number }
   | { readonly kind: 'release'; readonly leases: readonly Lease[] }
 

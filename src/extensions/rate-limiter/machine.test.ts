@@ -44,6 +44,7 @@ it('a check whose answer is kept writes nothing down for another limit that took
   )
   const now = { ...systemNow(START_MS), isKept: () => true }
   const { timers } = machine.decide({ kind: 'check', domain: 'default', checks }, 7, now)
+  decide({ kind: 'delete', name: 'all' })
   set('all', { limit: 10, window: '2d' })
   const next = timers!.find(({ key }) => key === 'check 7') as { readonly command: LimiterCommand }
   expect(decide(next.command).replies).toHaveLength(1)
@@ -232,23 +233,23 @@ it('a changed limit counts at once, and what was used goes on', () => {
   check({ name: 'api', cost: 8 })
   set('api', { limit: 9, window: '1m', algorithm: 'fixed_window' })
   expect(check({ name: 'api', cost: 0 })).toMatchObject({ remaining: 1 })
-  set('api', { limit: 9, window: '1m' })
-  expect(check({ name: 'api', cost: 0 })).toMatchObject({ remaining: 9 })
+  set('api', { limit: 20, window: '1m' })
+  expect(check({ name: 'api', cost: 0 })).toMatchObject({ remaining: 12 })
 })
 
 it.each([
   ['sliding_log', 3, 6],
-  ['concurrency', 6, 3],
+  ['concurrency', 6, 4],
   // One keeps moments, the other counts, and as many of them.
   ['sliding_counter', 62, 1000],
-])('a %s that keeps something else with another limit begins anew', (algorithm, before, after) => {
+])('a %s keeps its usage when a new limit changes the row layout', (algorithm, before, after) => {
   const { check, set } = machineWith({})
   const rule = algorithm === 'concurrency' ? { algorithm, lease: '1h' } : { algorithm, window: '1h' }
   set('api', { ...rule, limit: before })
   for (const key of ['ann', 'bob', 'carl']) check({ name: 'api', key, cost: 2 })
   set('api', { ...rule, limit: after })
   for (const key of ['ann', 'bob', 'carl'])
-    expect(check({ name: 'api', key, cost: 2 })).toMatchObject({ allowed: true, remaining: after - 2 })
+    expect(check({ name: 'api', key, cost: 2 })).toMatchObject({ allowed: true, remaining: after - 4 })
 })
 
 it('news of a broker count once, also where they come again behind later ones', () => {

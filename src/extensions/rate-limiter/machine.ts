@@ -13,7 +13,7 @@ import { HeldLimit, type LimitCounts, type Tell } from './held-limit.ts'
 import type { LimitCheck } from './limit-check.ts'
 import { LimitEvents } from './limit-events.ts'
 import { countOf } from './limit-metrics.ts'
-import { keepsUse, type Rule } from './rule.ts'
+import type { Rule } from './rule.ts'
 import { versionOf } from './rule-version.ts'
 import { fromStoredRule, type StoredRule, toStoredRule } from './stored-rule.ts'
 import { keepsThrottles, THROTTLE_RULE, type Throttle, type Throttled, throttleAll } from './throttle.ts'
@@ -56,7 +56,15 @@ interface ThrottleCommand {
 
 /** The events of the limiter: each sets a whole value. */
 export type LimiterEvent = { readonly domain: string; readonly name: string } & (
-  | { readonly kind: 'rule'; readonly rule: StoredRule; readonly secret: number }
+  | {
+      readonly kind: 'rule'
+      readonly rule: StoredRule
+      readonly secret: number
+      /** The time at which usage is converted to the new rule. If absent, usage that needs a conversion is dropped. */
+      readonly atMs?: number
+      /** In checkpoints: see HeldLimit.slotCount. */
+      readonly slotCount?: number
+    }
   | { readonly kind: 'deleted' }
   /** The use of some keys, as it was at the time of the event. */
   | { readonly kind: 'use'; readonly rows: readonly KeptRow[] }
@@ -74,6 +82,8 @@ export type LimiterReply =
   /** `nowMs`: the time of the checks. */
   | { readonly results: readonly CheckResult[]; readonly nowMs: number }
   | { readonly tooMany: string }
+  /** To `set`: the limit cannot be changed now, but can be in a few seconds. */
+  | { readonly busy: string }
   /** To `throttle`. */
   | { readonly throttled: readonly Throttled[] }
   | Exchanged
@@ -166,9 +176,19 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         const { rule } = command
         const limits = this.#states(domain, rule.name)
         if (limits.length === 0 && this.#limitCount >= LIMITS_MAX) return tooMany(ticket)
+        const before = this.#domains.get(domain)?.get(rule.name)
+        const isConverted = before?.needsConversion(rule) === true
+        if (isConverted && !before.keyed.canConvert)
+          return { events: [], replies: [{ ticket, reply: STILL_CONVERTING }] }
+        const stored = {
+          rule: toStoredRule(rule),
+          secret: now.random(),
+          ...(before && { atMs: this.#nowMs }),
+        }
         return {
-          events: [{ kind: 'rule', domain, name: rule.name, rule: toStoredRule(rule), secret: now.random() }],
+          events: [{ kind: 'rule', domain, name: rule.name, ...stored }],
           replies: [{ ticket, reply: { limits } }],
+          timers: isConverted ? this.#timersOfUse(domain) : [],
         }
       }
     }
@@ -177,7 +197,8 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
   /** The log may begin anew before anybody asks: what was used is to be said as it is now. */
   resume(now: SystemNow): Decision {
     this.#nowMs = this.#clock.read(now.wallMs, now.monotonicMs)
-    return { events: [] }
+    const isConverting = this.#all().some(({ keyed }) => keyed.isConverting)
+    return { events: [], timers: isConverting ? this.#timersOfUse('') : [] }
   }
 
   #versionFault(command: LimiterCommand): string | null {
@@ -205,8 +226,9 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         return
       case 'rule': {
         const rule = fromStoredRule(event.rule)
-        if (limit !== undefined && keepsUse(limit.rule, rule)) {
-          limit.change(rule)
+        const { secret, atMs, slotCount } = event
+        if (limit !== undefined && (atMs !== undefined || !limit.needsConversion(rule))) {
+          limit.change(rule, atMs ?? 0, slotCount)
           return
         }
         const others = limits ?? new StateMap<string, HeldLimit>()
@@ -215,7 +237,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         else limit.close()
         const tell: Tell = (topic, key, notable, count) =>
           this.#events.add({ topic, domain, limit: name, key }, notable, count)
-        others.set(name, new HeldLimit(rule, event.secret, this.#memory, tell, this.#changeCount))
+        others.set(name, new HeldLimit(rule, secret, this.#memory, tell, this.#changeCount, slotCount))
       }
     }
   }
@@ -223,7 +245,15 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
   *checkpoint(): Generator<LimiterEvent | null, void, undefined> {
     for (const [domain, limits] of this.#domains.entriesOfNow())
       for (const [name, limit] of limits.entriesOfNow()) {
-        yield { kind: 'rule', domain, name, rule: toStoredRule(limit.rule), secret: limit.secret }
+        const { rule, secret, slotCount } = limit
+        yield {
+          kind: 'rule',
+          domain,
+          name,
+          rule: toStoredRule(rule),
+          secret,
+          ...(slotCount > 0 && { slotCount }),
+        }
         // Another limit may take its name meanwhile.
         for (const rows of this.#portions(limit, () => limits.get(name) === limit))
           yield rows === null ? null : { kind: 'use', domain, name, rows }
@@ -356,9 +386,9 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
   /** Writes down what was used since the last time; where that is too much for once, the next time begins behind it. */
   #sync(): Decision {
     const events: LimiterEvent[] = []
-    const all = [...this.#domains.entries()].flatMap(([domain, limits]) =>
-      [...limits.entries()].map(([name, { keyed }]) => ({ domain, name, keyed })),
-    )
+    const all = this.#all()
+    const converting = all.filter(({ keyed }) => keyed.isConverting)
+    converting[this.#syncFrom % converting.length]?.keyed.convertSome(this.#nowMs)
     let left = SYNC_BYTES_MAX
     let isAll = true
     for (let count = 0; count < all.length && isAll; count++) {
@@ -372,8 +402,14 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
       }, this.#nowMs)
       if (rows.length > 0) events.push({ kind: 'use', domain, name, rows })
     }
-    this.#isSyncing = !isAll
-    return { events, timers: isAll ? [] : [syncAfter(SYNC_MORE_MS)] }
+    this.#isSyncing = !isAll || converting.some(({ keyed }) => keyed.isConverting)
+    return { events, timers: this.#isSyncing ? [syncAfter(SYNC_MORE_MS)] : [] }
+  }
+
+  #all() {
+    return [...this.#domains.entries()].flatMap(([domain, limits]) =>
+      [...limits.entries()].map(([name, { keyed }]) => ({ domain, name, keyed })),
+    )
   }
 }
 
@@ -382,6 +418,10 @@ function tooMany(ticket: number): Decision {
     tooMany: `cannot create the rate limit: the partition that stores its domain (namespace) already has the maximum of ${LIMITS_MAX} rate limits; delete unused limits`,
   }
   return { events: [], replies: [{ ticket, reply }] }
+}
+
+const STILL_CONVERTING = {
+  busy: 'cannot change the rate limit yet: its recorded usage is still being converted after earlier changes',
 }
 
 const NO_LIMITS = new StateMap<string, HeldLimit>()

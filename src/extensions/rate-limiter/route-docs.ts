@@ -18,7 +18,7 @@ export const DOCS = {
   putLimit: {
     summary: 'Create or replace a rate limit',
     description:
-      'Stores a rate limit durably. Omitted fields return to their defaults. Changing the algorithm, `window` or `keys` (the maximum number of tracked keys) can reset the recorded usage.',
+      'Stores a rate limit durably. Omitted fields return to their defaults. The units that each key has used still count, unless the algorithm changes to or from `concurrency`.',
     responses: { 200: 'The rate limit was replaced.', 201: 'The rate limit was created.' },
     example: { parameters: NAME, request: { limit: 3, window: '1m' }, response: LOGIN },
   },

@@ -90,6 +90,7 @@ async function put(port: Port, request: HttpRequest): Promise<HttpAnswer> {
   if (typeof rule === 'string') return problem('bad-request', rule)
   return answered(port, request, { kind: 'set', rule, ...conditionOf(request) }, (reply) => {
     if ('tooMany' in reply) return problem('too-many-limits', reply.tooMany)
+    if ('busy' in reply) return problem('not-ready', `${reply.busy}; try again`)
     return versionedAnswer(statesOf(reply).length === 0 ? 201 : 200, rule, versionOf(rule))
   })
 }

@@ -2,6 +2,7 @@ import {
   algorithmOf,
   type Fields,
   fieldProblem,
+  KEYS_DEFAULT,
   LIMIT_FIELDS,
   type LimitDefinition,
   lengthMs,
@@ -10,6 +11,7 @@ import {
   oneOf,
   windowMsOf,
 } from '../../base/rate/definition.ts'
+import type { KeyedLimit } from '../../base/rate/keyed-limit.ts'
 import type { Meter } from '../../base/rate/meter.ts'
 
 /** A limit with a name, and whom it concerns; see docs/guides/rate-limiting.md. */
@@ -141,16 +143,28 @@ export function fullMsOf(rule: LimitDefinition): number {
   return (windowMs * meterOf(rule).limit) / rule.limit
 }
 
-/** The arithmetic of a rule. What brokers let pass too much of an `eventual` bucket is owed, up to a window of it. */
-export function meterOfRule(rule: Rule): Meter {
+/**
+ * The meter of a rule. An `eventual` bucket can be up to one window in debt, because brokers can overshoot. `slotCount`:
+ * the leases that a `concurrency` limit can hold, which exceeds its limit after that was lowered.
+ */
+export function meterOfRule(rule: Rule, slotCount = rule.limit): Meter {
+  if (rule.algorithm === 'concurrency') return meterOf(rule, slotCount - rule.limit)
   return meterOf(rule, rule.mode === 'eventual' ? Math.max(rule.limit, rule.burst ?? 0) : undefined)
 }
 
-/** Whether two rules keep the same numbers of their keys, so that what was used under one counts under the other. */
-export function keepsUse(rule: Rule, next: Rule): boolean {
-  const meters = [meterOfRule(rule), meterOfRule(next)] as const
-  const isAlike = meters[0].constructor === meters[1].constructor && meters[0].width === meters[1].width
-  return isAlike && rule.window === next.window && rule.keys === next.keys
+/** Whether the rows of `keyed`, which were recorded under `rule`, mean the same units under `next` and its `meter`. */
+export function keepsRows(keyed: KeyedLimit, rule: Rule, next: Rule, meter: Meter): boolean {
+  const before = keyed.meter
+  if (before.constructor !== meter.constructor || before.width !== meter.width) return false
+  // A bucket's row is the time at which it is full again, so it depends on the rate and the size.
+  if (meter.kind === 'bucket' && (rule.limit !== next.limit || before.limit !== meter.limit)) return false
+  return rule.window === next.window && rule.zone === next.zone && rule.keys === next.keys
+}
+
+/** Applies a changed rule and its `meter` to `keyed`. The units that each key has used at `nowMs` still count. */
+export function changeRule(keyed: KeyedLimit, rule: Rule, next: Rule, meter: Meter, nowMs: number): void {
+  if (keepsRows(keyed, rule, next, meter)) keyed.changeMeter(meter)
+  else keyed.convertTo(meter, next.keys ?? KEYS_DEFAULT, nowMs)
 }
 
 /** The part of a limit of this size that checks of a priority leave to others. */

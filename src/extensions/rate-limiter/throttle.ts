@@ -47,6 +47,7 @@ export function throttleAll(
   nowMs: number,
 ): readonly Throttled[] {
   const { keyed } = limit
+  const { meter } = keyed
   const results = asked.map(({ key, limit: perWindow, windowMs, burst, cost }): Throttled => {
     keyed.changeMeter(new BucketMeter(perWindow, windowMs, burst))
     const verdict = keyed.check(key, cost, nowMs)
@@ -54,6 +55,6 @@ export function throttleAll(
     const { allowed, remaining, retryAfterMs } = verdict
     return { allowed, remaining, retryAfterMs, fullMs: keyed.waitMs(key, burst, 0, nowMs) }
   })
-  limit.change(limit.rule)
+  keyed.changeMeter(meter)
   return results
 }

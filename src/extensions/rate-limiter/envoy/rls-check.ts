@@ -47,7 +47,7 @@ function checkOf({ entries, hitsAddend, isNegativeHits }: RlsDescriptor, hits: n
   const known = entries.filter(({ key }) => isName(key)).map(({ key, value }) => [key, shortened(value)])
   const descriptor = Object.fromEntries(known) as Readonly<Record<string, string>>
   // Hits of its own may tell of what was used already, such as the tokens of an answer: they count whatever is left.
-  const kind = isNegativeHits ? 'refund' : hitsAddend === null || hitsAddend === 0 ? 'check' : 'penalty'
+  const kind = isNegativeHits ? 'refund' : hitsAddend === null || hitsAddend === 0 ? 'check' : 'consume'
   const target = { kind: 'descriptor', descriptor } as const
   return { target, cost: hitsAddend ?? hits, priority: null, action: { kind } }
 }

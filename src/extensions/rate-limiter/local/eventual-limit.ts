@@ -5,7 +5,7 @@ import { hashSecret } from '../../../base/rate/key-hash.ts'
 import { KeyedLimit } from '../../../base/rate/keyed-limit.ts'
 import type { Verdict } from '../../../base/rate/meter.ts'
 import type { KeyAnswer, KeyReport } from '../exchange.ts'
-import { meterOfRule, type Rule, reservedFrom, syncMsOf } from '../rule.ts'
+import { changeRule, meterOfRule, type Rule, reservedFrom, syncMsOf } from '../rule.ts'
 import { countCheck, emptyTally, notableOf, type Tally } from '../tally.ts'
 import type { DecidingLimit } from './known-limit.ts'
 
@@ -29,7 +29,7 @@ const CELLS_MAX = 30_000
 export class EventualLimit implements DecidingLimit {
   rule: Rule
   readonly #environment: Environment
-  readonly #keyed: KeyedLimit
+  #keyed: KeyedLimit
   readonly #news = new Map<string, News>()
   #toldMs = 0
   readonly #account: ByteAccount
@@ -44,13 +44,21 @@ export class EventualLimit implements DecidingLimit {
     this.#environment = environment
     this.#account = account
     this.#newsAccount = newsAccount
-    const room = { keysMax: rule.keys ?? KEYS_DEFAULT, secret: hashSecret(environment.random()), account }
-    this.#keyed = new KeyedLimit(meterOfRule(rule), room)
+    this.#keyed = this.#emptyUsage(rule)
   }
 
-  change(rule: Rule): void {
+  change(rule: Rule, nowMs: number): void {
+    // The usage here is a cache of the leader's, so it can be dropped if conversions fall behind.
+    if (this.#keyed.canConvert) changeRule(this.#keyed, this.rule, rule, meterOfRule(rule), nowMs)
+    else this.#keyed = this.#emptyUsage(rule)
     this.rule = rule
-    this.#keyed.changeMeter(meterOfRule(rule))
+  }
+
+  #emptyUsage(rule: Rule): KeyedLimit {
+    const account = this.#account
+    account.clear()
+    const secret = hashSecret(this.#environment.random())
+    return new KeyedLimit(meterOfRule(rule), { keysMax: rule.keys ?? KEYS_DEFAULT, secret, account })
   }
 
   close(): void {
@@ -114,6 +122,13 @@ export class EventualLimit implements DecidingLimit {
     }
     this.#toldMs = nowMs
     return reports
+  }
+
+  /** Continues the conversion after a change of the rule. Returns whether there was one. */
+  convertSome(nowMs: number): boolean {
+    if (!this.#keyed.isConverting) return false
+    this.#keyed.convertSome(nowMs)
+    return true
   }
 
   answered({ key }: KeyReport, answer: KeyAnswer, _sentMs: number, nowMs: number): void {

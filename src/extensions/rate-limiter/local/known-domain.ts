@@ -6,7 +6,7 @@ import { type CheckResult, checkLevels, levelsFor, levelsOf, workOf } from '../c
 import type { Exchanged, KeyReport } from '../exchange.ts'
 import type { LimitCheck, Target } from '../limit-check.ts'
 import type { LimiterCommand, LimiterReply } from '../machine.ts'
-import { keepsUse, type Rule, syncMsOf } from '../rule.ts'
+import { type Rule, syncMsOf } from '../rule.ts'
 import { EventualLimit } from './eventual-limit.ts'
 import { type DecidingLimit, KnownLimit } from './known-limit.ts'
 import { LeasedLimit } from './leased-limit.ts'
@@ -218,12 +218,17 @@ export class KnownDomain {
 
   #take({ nowMs, version, rules, answers }: Exchanged, keys: readonly KeyReport[], sentMs: number): void {
     this.#aheadMs = nowMs - this.#options.environment.monotonicMs()
+    // The rules come first, because the answers hold rows in their layout.
+    if (rules !== null) this.#takeRules(version, rules)
+    this.#deciding.some((limit) => limit instanceof EventualLimit && limit.convertSome(nowMs))
     for (const [index, report] of keys.entries()) {
       const answer = answers[index]
       if (answer !== null && answer !== undefined)
         this.#limits.get(report.limit)?.deciding?.answered(report, answer, sentMs, nowMs)
     }
-    if (rules === null) return
+  }
+
+  #takeRules(version: string, rules: readonly Rule[]): void {
     this.#version = version
     const before = this.#limits
     this.#limits = new Map(rules.map((rule) => [rule.name, this.#known(rule, before.get(rule.name))]))
@@ -233,7 +238,7 @@ export class KnownDomain {
     this.#beatMs = Math.min(RULES_MS, ...this.#deciding.map(({ rule }) => syncMsOf(rule) / 2))
   }
 
-  /** A limit by the rule that it has now; what is known of its keys goes on to count where the same is kept of them. */
+  /** A limit by the rule that it has now; what is known of its keys still counts if the mode is the same. */
   #known(rule: Rule, before: KnownLimit | undefined): KnownLimit {
     const { environment } = this.#options
     const account = new ByteAccount(Number.POSITIVE_INFINITY, this.#options.account)
@@ -242,13 +247,8 @@ export class KnownDomain {
     const hurry = () => {
       this.#isHurried = true
     }
-    if (
-      before !== undefined &&
-      before.rule.mode === mode &&
-      before.deciding !== null &&
-      keepsUse(before.rule, rule)
-    ) {
-      before.deciding.change(rule)
+    if (before !== undefined && before.rule.mode === mode && before.deciding !== null) {
+      before.deciding.change(rule, this.nowMs)
       return new KnownLimit(rule, before.deciding)
     }
     switch (mode) {

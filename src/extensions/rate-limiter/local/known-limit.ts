@@ -7,8 +7,8 @@ import type { Rule } from '../rule.ts'
 export interface DecidingLimit extends AskedLimit {
   /** Whether the broker can decide about this check. To be asked before anything else is. */
   decides(key: string, cost: number, priority: string | null): boolean
-  /** Goes on by a rule that keeps the same numbers. */
-  change(rule: Rule): void
+  /** Replaces the rule with another of the same mode, and keeps the usage. `nowMs` is the leader's time. */
+  change(rule: Rule, nowMs: number): void
   /** Whether there is nothing to tell, and nothing to give back. */
   readonly isQuiet: boolean
   /** Hands over the news that are due, at most so many; each is answered, or told again. */

@@ -144,6 +144,7 @@ describe('a broker that does not lead a domain', () => {
       const { rig, check, checks, wait, countsOf } = brokerOf({ api: { ...EVENTUAL, limit: 5_000, mode } })
       await checks(33, { name: 'api', cost: 10 })
       await check({ name: 'api', cost: 10 })
+      void rig.ask({ kind: 'delete', domain: 'default', name: 'api' })
       rig.set({ api: { algorithm: 'sliding_log', limit: 10, window: '1d' } })
       await wait(2_000)
       expect(await countsOf('api')).toMatchObject({ allowed: 0 })
