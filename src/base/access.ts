@@ -47,6 +47,17 @@ export interface Principal {
   readonly scope: Scope | null
   /** Whether that by which it was shown counts no longer, as a key that was revoked, or a user that was deleted; if not said, it always does. */
   readonly isOver?: () => boolean
+  /** When its JWT or certificate expires, in ms since 1970. API keys and delegation tokens that it creates expire by then. */
+  readonly expiresMs?: number
+  /** The password that it logged in with. It can create API keys and delegation tokens only while that is unchanged. */
+  readonly credential?: StoredCredential
+}
+
+/** A user's password as the metadata stores it: the text of its SCRAM keys for one mechanism. */
+export interface StoredCredential {
+  readonly user: string
+  readonly mechanism: string
+  readonly keys: string
 }
 
 /** The part of a user's rights that an API key has. */

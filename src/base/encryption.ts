@@ -1,5 +1,6 @@
 import type { Socket, TcpSocketConnectOpts } from 'node:net'
-import type { SecureContextOptions } from 'node:tls'
+import type { SecureContextOptions, TLSSocket } from 'node:tls'
+import type { Principal } from './access.ts'
 
 /** A client whose connection is encrypted from here on. */
 export interface EncryptedClient {
@@ -7,6 +8,12 @@ export interface EncryptedClient {
   readonly socket: Socket
   /** The user that its certificate names; null: it has shown none. */
   readonly user: string | null
+}
+
+/** The principal of a client that has authenticated as `user` with the certificate of its TLS connection. */
+export function certificatePrincipal(user: string, socket: Socket): Principal {
+  const expiresMs = Date.parse((socket as Partial<TLSSocket>).getPeerCertificate?.()?.valid_to ?? '')
+  return { name: user, scope: null, ...(Number.isNaN(expiresMs) ? {} : { expiresMs }) }
 }
 
 /** A certificate with its key. */

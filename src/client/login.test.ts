@@ -22,15 +22,17 @@ const PASSWORD = 'pass,word=é'
 const PLAIN: SaslOptions = { mechanism: 'plain', username: 'alice', password: PASSWORD }
 const METADATA = { ...defaultMetadataRequest(), topics: [] }
 
+const sessionOf = (name: string) => ({ principal: { name, scope: null }, expiresMs: null, isByToken: false })
+
 const plain = new PlainMechanism({
   isPassword: (user, password) => user === 'alice' && password === PASSWORD,
-  deletionOf: () => () => false,
+  passwordSession: sessionOf,
 })
 
 async function scram(): Promise<SaslMechanism> {
   const keys = await scramKeys(PASSWORD, 'SCRAM-SHA-512')
   return new ScramServer('SCRAM-SHA-512', {
-    users: { keysOrDecoy: () => keys, isCurrent: (user) => user === 'alice', deletionOf: () => () => false },
+    users: { keysOrDecoy: () => keys, isCurrent: (user) => user === 'alice', scramSession: sessionOf },
     tokens: () => null,
     randomBytes: (count) => Buffer.alloc(count, 7),
   })
@@ -145,7 +147,7 @@ describe('a login that ends', () => {
   it('R7: and is refused the next time fails the requests that waited with the reason', async () => {
     const environment = new ManualEnvironment()
     let isKnown = true
-    const mechanism = new PlainMechanism({ isPassword: () => isKnown, deletionOf: () => () => false })
+    const mechanism = new PlainMechanism({ isPassword: () => isKnown, passwordSession: sessionOf })
     const broker = await brokerWith(doorOf(mechanism, 10_000))
     const connection = await connectTo(broker, PLAIN, false, environment)
     isKnown = false

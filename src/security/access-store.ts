@@ -1,3 +1,5 @@
+import type { StoredCredential } from '../base/access.ts'
+
 /**
  * The tables of users, rules and tokens in the metadata of the cluster. An entry has a name and, under names of their own, texts: a
  * user's keys for each mechanism, a resource's rules. Every broker has all of them.
@@ -13,6 +15,8 @@ export interface EntryChange {
   readonly table: AccessTable
   readonly name: string
   readonly texts: readonly (readonly [name: string, text: string | null])[]
+  /** The controller rejects the change unless all of these passwords are unchanged. */
+  readonly preconditions?: readonly StoredCredential[]
 }
 
 /** The port to those tables. */

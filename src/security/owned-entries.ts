@@ -1,3 +1,4 @@
+import type { Principal, StoredCredential } from '../base/access.ts'
 import type { AccessStore, Entry, EntryChange } from './access-store.ts'
 
 /** The entries that one user may have in a table to which users add by themselves, and the characters of their texts. */
@@ -22,12 +23,31 @@ export function mayOwn(entries: ReadonlyMap<string, Entry>, owner: string, { tex
   return count <= ENTRIES_MAX && length <= LENGTH_MAX
 }
 
-/** The changes by which all that these users own is gone. */
+/** The limits that a new API key or delegation token inherits from its source, so that it cannot outlive it. */
+interface InheritedLimits {
+  /** The latest expiry, in ms since 1970; infinite if the creator's login does not expire. */
+  readonly expiresMsMax: number
+  /** The passwords of the creator and of the owner, if they are users in the metadata. */
+  readonly preconditions: readonly StoredCredential[]
+}
+
+/** Call it before the first `await` of a request, while the owner that the request names still exists. */
+export function inheritedLimits(store: AccessStore, owner: string, creator?: Principal): InheritedLimits {
+  const preconditions = creator?.credential === undefined ? [] : [creator.credential]
+  const [stored] = store.entries('user').get(owner) ?? []
+  if (stored !== undefined) preconditions.push({ user: owner, mechanism: stored[0], keys: stored[1] })
+  return { expiresMsMax: creator?.expiresMs ?? Number.POSITIVE_INFINITY, preconditions }
+}
+
+/**
+ * The changes that remove the API keys and delegation tokens of these users. The controller removes any that remain
+ * together with the user; removing the known ones first keeps that batch small.
+ */
 export function removalsOf(store: AccessStore, owners: ReadonlySet<string>): readonly EntryChange[] {
   if (owners.size === 0) return []
   return OWNED.flatMap((table) =>
     Array.from(store.entries(table))
-      .filter(([, entry]) => owners.has(entry.get('owner') ?? ''))
+      .filter(([, entry]) => owners.has(entry.get('owner') ?? '') || owners.has(entry.get('requester') ?? ''))
       .map(([name, entry]) => ({
         table,
         name,

@@ -54,7 +54,10 @@ it('a delegation token is a login as soon as it is there, and until it is gone',
       principalName: 'alice',
     })
   }
+  const open = await broker.connect()
+  await logInByToken(open, 'SCRAM-SHA-256', tokenId, hmac)
   await alice.call('ExpireDelegationToken', 2, { hmac, expiryTimePeriodMs: -1 })
+  await expect(open.call('CreateDelegationToken', 3, order)).rejects.toThrow()
   const late = await logInByToken(await broker.connect(), 'SCRAM-SHA-256', tokenId, hmac)
   expect(late.errorCode).toBe(ERROR_CODES.SASL_AUTHENTICATION_FAILED)
 })

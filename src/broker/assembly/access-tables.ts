@@ -51,7 +51,8 @@ export class AccessTables implements AccessStore {
     const outcome = await this.#metadata.submit({
       kind: 'alter-configs',
       validateOnly: false,
-      alterations: changes.map(({ table, name, texts }) => ({
+      alterations: changes.map(({ table, name, texts, preconditions }) => ({
+        ...(preconditions && { preconditions }),
         resource: 'access',
         name: `${table}:${name}`,
         replace: false,

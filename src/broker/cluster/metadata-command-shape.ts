@@ -89,6 +89,10 @@ const COMMANDS: { readonly [Kind in MetadataCommand['kind']]: Shape<Fields<Kind>
           }),
           ITEMS_MAX,
         ),
+        preconditions: either(
+          listOf(objectOf({ user: words, mechanism: words, keys: words }), ITEMS_MAX),
+          oneOf(undefined),
+        ),
       }),
       ITEMS_MAX,
     ),

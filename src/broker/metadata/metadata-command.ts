@@ -1,3 +1,4 @@
+import type { StoredCredential } from '../../base/access.ts'
 import type { ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { Endpoint, PeerAddress } from './broker-image.ts'
@@ -54,6 +55,8 @@ export interface ConfigAlteration {
     readonly operation: ConfigOperation
     readonly value: string | null
   }[]
+  /** The alteration is rejected unless all of these passwords are unchanged. */
+  readonly preconditions?: readonly StoredCredential[] | undefined
 }
 
 /** The report of the leader of one partition. */

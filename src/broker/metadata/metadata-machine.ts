@@ -9,6 +9,7 @@ import type { BrokerOptions } from '../options/broker-options.ts'
 import { endOfDuties } from './broker-duty.ts'
 import { planFencing, planRegistration, planUnregistration } from './broker-plans.ts'
 import { CONFIGS_TOTAL_LENGTH_MAX, configsRefusal, plannedChanges } from './config-rules.ts'
+import { arePreconditionsMet, orphanRemovals } from './credential-rules.ts'
 import { eventFault } from './event-levels.ts'
 import { isInternalTopic } from './internal-topics.ts'
 import { planLevels } from './level-plans.ts'
@@ -239,6 +240,7 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
           message: 'The resource appears more than once in the request to alter configs',
         }
       named.add(key)
+      if (!arePreconditionsMet(alteration, this.state.access)) return CREDENTIAL_CHANGED
       const planned = this.#planAlteration(alteration)
       if (planned === null) return { errorCode: ERROR_CODES.NONE, message: null }
       if ('errorCode' in planned) return planned
@@ -250,6 +252,7 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
       events.push(event)
       return { errorCode: ERROR_CODES.NONE, message: null }
     })
+    for (const removal of orphanRemovals(events, this.state.access)) events.push(removal)
     return { outcome: { kind: 'alter-configs', alterations }, events: command.validateOnly ? [] : events }
   }
 
@@ -343,6 +346,11 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
 
 function invalidConfig(message: string): Refused {
   return { errorCode: ERROR_CODES.INVALID_CONFIG, message }
+}
+
+const CREDENTIAL_CHANGED: Refused = {
+  errorCode: ERROR_CODES.INVALID_REQUEST,
+  message: 'The user was deleted or its password was changed while the request was in progress',
 }
 
 /** The refusal of more configs than all resources may have. */

@@ -2,7 +2,7 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { ByteAccount } from '../../base/byte-account.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
-import type { Encryption, OwnCertificate } from '../../base/encryption.ts'
+import { certificatePrincipal, type Encryption, type OwnCertificate } from '../../base/encryption.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -322,7 +322,7 @@ export class Listener {
       this.#leave(host)
       if (this.#connections.size === 0) for (const resolve of this.#whenEmpty.splice(0)) resolve()
     })
-    if (user !== null) connection.info.principal = { name: user, scope: null }
+    if (user !== null) connection.info.principal = certificatePrincipal(user, socket)
     const place = this.#connections.enter(connection)
     const newcomer = this.#newcomers.add(connection)
     const stranger = connection.isKnown ? null : this.#strangers.add(connection)

@@ -83,7 +83,8 @@ export class Login {
 
   /** True: the request is for the dispatcher. Else it is a part of the authentication, and is answered here. */
   admits(exchange: Exchange, frame: Buffer): boolean {
-    if (this.#exchange !== null || this.#isBusy || this.#delay !== null) this.#continue(exchange, frame)
+    if (this.#session?.isRevoked?.() === true) exchange.closeConnection()
+    else if (this.#exchange !== null || this.#isBusy || this.#delay !== null) this.#continue(exchange, frame)
     else {
       const apiKey = frame.length >= 2 ? readInt16(frame, 0) : -1
       const isLasting = this.#endsMs === Number.POSITIVE_INFINITY

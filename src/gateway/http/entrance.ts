@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { ANONYMOUS, type Principal } from '../../base/access.ts'
 import { userOf } from '../../base/authorization-header.ts'
+import { certificatePrincipal } from '../../base/encryption.ts'
 import type { HttpAnswer } from '../../base/http-route.ts'
 import { plainHost } from '../../base/plain-host.ts'
 import type { Entry } from '../../base/rights.ts'
@@ -25,7 +26,7 @@ export class Entrance {
 
   /** Takes note of the user that the certificate of a connection names. */
   welcome(socket: Socket, user: string): void {
-    this.#principals.set(socket, { name: user, scope: null })
+    this.#principals.set(socket, certificatePrincipal(user, socket))
   }
 
   /** Looks who sends a request, before anything is read of its body. null: it may be served; else its answer. */

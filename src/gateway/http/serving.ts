@@ -11,7 +11,12 @@ export async function serve(route: HttpRoute, request: HttpRequest, logger: Logg
   // A client may take its time with the body.
   if (request.principal.isOver?.() === true) return wrongLogin()
   try {
-    return refusalOf(route, request) ?? whileAllowed(route, request, await route.handle(request))
+    const refusal = refusalOf(route, request)
+    if (refusal !== null) return refusal
+    const answer = await route.handle(request)
+    // A long poll may have outlasted the login. The result of a change is still returned, because it was applied.
+    const isOver = route.method === 'GET' && typeof answer.body === 'string' && request.principal.isOver?.()
+    return isOver === true ? wrongLogin() : whileAllowed(route, request, answer)
   } catch (error) {
     if (error instanceof ProblemError) return error.answer
     return failed(error, route.path, logger)

@@ -4,7 +4,7 @@ import type { Environment } from '../../base/environment.ts'
 import { Lane } from '../../base/lane.ts'
 import type { ScopeRule } from '../../base/owner.ts'
 import type { AccessStore, Entry } from '../access-store.ts'
-import { mayOwn } from '../owned-entries.ts'
+import { inheritedLimits, mayOwn } from '../owned-entries.ts'
 import { scopeOf } from './key-scope.ts'
 
 /** Begins every key, so that programs which look for secrets in places where none should be can tell one. */
@@ -82,17 +82,17 @@ export class ApiKeys {
    * Makes a key, which counts for so long, or for ever. It is known here alone, and can't be shown again. null: its owner has as many as it may
    * have; a text says why there can be none now.
    */
-  async create({
-    lifetimeMs,
-    ...terms
-  }: KeyTerms & { readonly lifetimeMs: number | null }): Promise<
-    { readonly key: string; readonly shown: ApiKey } | string | null
-  > {
+  async create(
+    { lifetimeMs, ...terms }: KeyTerms & { readonly lifetimeMs: number | null },
+    creator?: Principal,
+  ): Promise<{ readonly key: string; readonly shown: ApiKey } | string | null> {
     const key = PREFIX + this.#environment.randomBytes(KEY_BYTES).toString('base64url')
     const hash = hashOf(key)
     const createdMs = this.#environment.wallMs()
-    const expiresMs = lifetimeMs === null ? null : createdMs + lifetimeMs
     const { owner, description, scope } = terms
+    const { expiresMsMax, preconditions } = inheritedLimits(this.#store, owner, creator)
+    const endMs = Math.min(createdMs + (lifetimeMs ?? Number.POSITIVE_INFINITY), expiresMsMax)
+    const expiresMs = Number.isFinite(endMs) ? endMs : null
     const texts = {
       owner,
       description,
@@ -100,7 +100,7 @@ export class ApiKeys {
       ...(expiresMs === null ? {} : { expires: String(expiresMs) }),
       ...(scope === null ? {} : { scope: JSON.stringify(scope) }),
     }
-    const change = { table: TABLE, name: hash, texts: Object.entries(texts) } as const
+    const change = { table: TABLE, name: hash, texts: Object.entries(texts), preconditions } as const
     const refusals = await this.#making.run(async () => {
       const hasRoom = (): boolean => mayOwn(this.#store.entries(TABLE), owner, change)
       if (!hasRoom()) await this.#revoke((other) => other.owner === owner && isOver(other, createdMs))

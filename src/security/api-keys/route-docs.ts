@@ -19,7 +19,7 @@ export const DOCS = {
   createApiKey: {
     summary: 'Create an API key',
     description:
-      'Creates an API key and returns its secret once. Send the secret as `Authorization: Bearer KEY`. Creating a key for another user requires `alter` permission on the cluster, and an API key cannot create other keys.',
+      'Creates an API key and returns its secret once. Send the secret as `Authorization: Bearer KEY`. Creating a key for another user requires `alter` permission on the cluster, and an API key cannot create other keys. A key that is created with a JWT or a client certificate expires no later than that credential.',
     example: {
       request: { owner: KEY.owner, description: KEY.description, expires_in_ms: 7_776_000_000, scope: SCOPE },
       response: { ...KEY, key: 'mr_8HqF0rZ3m5vUO3pJ6c1sXyT9aWb2dEfGhIjKlMnOpQr' },

@@ -94,7 +94,7 @@ async function create({ keys, audit }: KeyBook, request: HttpRequest): Promise<H
     )
   if (!isOwn(request, owner) && !mayChangeAll(request))
     return notAllowed(request, { operation: 'alter', type: 'cluster', name: CLUSTER_NAME })
-  const made = await keys.create({ owner, description, lifetimeMs: lifetimeMs ?? null, scope })
+  const made = await keys.create({ owner, description, lifetimeMs: lifetimeMs ?? null, scope }, principal)
   if (made === null)
     return problem('too-many-keys', `user ${owner} has reached the API key limit; revoke unused keys first`)
   if (typeof made === 'string') return problem('not-ready', made)

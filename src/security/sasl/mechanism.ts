@@ -15,6 +15,8 @@ export interface SaslSession {
   readonly expiresMs: number | null
   /** It was a delegation token: such a session can't have further ones. */
   readonly isByToken: boolean
+  /** Whether its user or delegation token has been deleted. A password change does not end a Kafka session. */
+  readonly isRevoked?: () => boolean
 }
 
 /** The connection of a client that wants to authenticate. */

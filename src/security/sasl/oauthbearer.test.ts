@@ -31,7 +31,11 @@ describe('OAUTHBEARER', () => {
     'n,a=alice,^auth=Bearer GOOD^^',
     'n,,^host=kafka.example^port=9093^auth=Bearer GOOD^trace=a b=c^^',
   ])('takes a token in %s', async (message) => {
-    const session = { principal: { name: 'alice', scope: null }, expiresMs: EXPIRES_MS, isByToken: false }
+    const session = {
+      principal: { name: 'alice', scope: null, expiresMs: 1_800_000_000_000 },
+      expiresMs: EXPIRES_MS,
+      isByToken: false,
+    }
     expect(await answers(message)).toEqual([{ kind: 'authenticated', bytes: Buffer.alloc(0), session }])
   })
 

@@ -60,7 +60,7 @@ export class OauthBearerMechanism implements SaslMechanism {
       return refused(
         `Authentication failed: Client requested an authorization id (${authorizationId}) that is different from the token's principal name (${user})`,
       )
-    const session = { principal: { name: user, scope: null }, expiresMs, isByToken: false }
+    const session = { principal: { name: user, scope: null, expiresMs }, expiresMs, isByToken: false }
     return { kind: 'authenticated', bytes: NO_BYTES, session }
   }
 }

@@ -1,12 +1,12 @@
-import type { SaslClient, SaslExchange, SaslMechanism, SaslStep } from './mechanism.ts'
+import type { SaslClient, SaslExchange, SaslMechanism, SaslSession, SaslStep } from './mechanism.ts'
 import { OTHER_AUTHORIZATION_ID, refused } from './refusals.ts'
 
 /** The port to users who say their password. */
 export interface Passwords {
   /** Takes as long for an unknown user as for a wrong password. Clients of one address wait for each other, and not those of others. */
   isPassword(user: string, password: string, clientHost: string): boolean | Promise<boolean>
-  /** Returns what tells whether the user who has this name now was deleted since, also where a later one has it. */
-  deletionOf(user: string): () => boolean
+  /** The session of a client whose password `isPassword` has just accepted. */
+  passwordSession(user: string, password: string): SaslSession
 }
 
 /** The place for the name that a client says. */
@@ -46,8 +46,7 @@ export class PlainMechanism implements SaslMechanism {
     const step = (isRight: boolean): SaslStep => {
       if (!isRight) return refused('Authentication failed: Invalid username or password')
       if (authorizationId !== '' && authorizationId !== user) return OTHER_AUTHORIZATION_ID
-      const principal = { name: user, scope: null, isOver: this.#passwords.deletionOf(user) }
-      const session = { principal, expiresMs: null, isByToken: false }
+      const session = this.#passwords.passwordSession(user, password)
       return { kind: 'authenticated', bytes: NO_BYTES, session }
     }
     const isRight = this.#passwords.isPassword(user, password, clientHost)

@@ -38,7 +38,13 @@ describe('PLAIN', () => {
 
   it('lets a user in by its password', async () => {
     const principal = { name: 'alice', scope: null, isOver: expect.any(Function) }
-    const session = { principal, expiresMs: null, isByToken: false }
+    const credential = { user: 'alice', mechanism: 'SCRAM-SHA-256', keys: expect.any(String) }
+    const session = {
+      principal: { ...principal, credential },
+      expiresMs: null,
+      isByToken: false,
+      isRevoked: expect.any(Function),
+    }
     for (const text of ['|alice|secret', 'alice|alice|secret'])
       expect(await say(text)).toEqual({ kind: 'authenticated', bytes: Buffer.alloc(0), session })
   })

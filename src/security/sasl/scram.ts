@@ -11,11 +11,12 @@ import {
   serverFirst,
 } from '../../protocol/scram/messages.ts'
 import type { SaslExchange, SaslMechanism, SaslSession, SaslStep } from './mechanism.ts'
-import type { Passwords } from './plain.ts'
 import { invalidCredentials, OTHER_AUTHORIZATION_ID } from './refusals.ts'
 
 /** The port to the keys of users. */
-interface ScramUsers extends Pick<Passwords, 'deletionOf'> {
+interface ScramUsers {
+  /** The session of a client that has just proved that it knows the user's password for this mechanism. */
+  scramSession(user: string, mechanism: ScramMechanism): SaslSession
   /** The keys of a user, or for an unknown one such that no password has, the same ones each time. */
   keysOrDecoy(user: string, mechanism: ScramMechanism): ScramKeys
   /** Whether the user has these keys now. */
@@ -30,6 +31,8 @@ export interface LoginToken {
   readonly owner: string
   /** Ms since 1970. */
   readonly expiresMs: number
+  /** Whether the token has been removed or has expired since. It is called for every request. */
+  readonly isRevoked?: () => boolean
 }
 
 /** The port to delegation tokens: the one with this id; null: there is none now that can be used. */
@@ -125,17 +128,16 @@ class ScramExchange implements SaslExchange {
 
   #sessionOf({ user, isToken }: ClientFirst, keys: ScramKeys): SaslSession | null {
     const { users, tokens } = this.#ports
-    if (!isToken)
-      return users.isCurrent(user, this.#mechanism, keys)
-        ? {
-            principal: { name: user, scope: null, isOver: users.deletionOf(user) },
-            expiresMs: null,
-            isByToken: false,
-          }
-        : null
-    const token = tokens(user, this.#mechanism)
-    return token?.keys.storedKey.equals(keys.storedKey) === true
-      ? { principal: { name: token.owner, scope: null }, expiresMs: token.expiresMs, isByToken: true }
-      : null
+    const mechanism = this.#mechanism
+    if (!isToken) return users.isCurrent(user, mechanism, keys) ? users.scramSession(user, mechanism) : null
+    const token = tokens(user, mechanism)
+    if (token?.keys.storedKey.equals(keys.storedKey) !== true) return null
+    const { owner, expiresMs, isRevoked } = token
+    return {
+      principal: { name: owner, scope: null },
+      expiresMs,
+      isByToken: true,
+      ...(isRevoked && { isRevoked }),
+    }
   }
 }

@@ -1,4 +1,5 @@
 import { createHash, createHmac } from 'node:crypto'
+import type { Principal } from '../../base/access.ts'
 import { type Environment, expiryMs, type Timer } from '../../base/environment.ts'
 import { Lane } from '../../base/lane.ts'
 import { uuidFromRandom, uuidToString } from '../../base/uuid.ts'
@@ -10,7 +11,7 @@ import {
   scramKeysOf,
 } from '../../protocol/scram/keys.ts'
 import type { AccessStore, Entry, EntryChange } from '../access-store.ts'
-import { mayOwn } from '../owned-entries.ts'
+import { inheritedLimits, mayOwn } from '../owned-entries.ts'
 import type { LoginToken } from '../sasl/scram.ts'
 import { readKeysText } from '../users/keys-text.ts'
 import {
@@ -106,28 +107,35 @@ export class DelegationTokens {
     if (entry === undefined || owner === undefined) return null
     const keys = readKeysText(mechanism, entry.get(mechanism))
     const expiresMs = expiresMsOf(entry)
-    return keys === null || expiresMs <= this.#environment.wallMs() ? null : { keys, owner, expiresMs }
+    if (keys === null || expiresMs <= this.#environment.wallMs()) return null
+    const isRevoked = (): boolean => {
+      const current = this.#store.entries('delegation-token').get(id)
+      // The session itself ends at the expiry that the token had at login.
+      if (current === entry) return false
+      return current?.has('owner') !== true || expiresMsOf(current) <= this.#environment.wallMs()
+    }
+    return { keys, owner, expiresMs, isRevoked }
   }
 
   /** Makes a token, which can be used here when this resolves. */
-  async create({
-    owner,
-    requester,
-    renewers,
-    lifetimeMs,
-  }: TokenOrder): Promise<DelegationToken | TokenRefusal> {
+  async create(
+    { owner, requester, renewers, lifetimeMs }: TokenOrder,
+    creator?: Principal,
+  ): Promise<DelegationToken | TokenRefusal> {
     const { expiryMs, lifetimeMsMax } = this.#settings
     const id = uuidToString(uuidFromRandom(this.#environment.randomBytes(ID_BYTES)))
+    const { expiresMsMax, preconditions } = inheritedLimits(this.#store, owner, creator)
     return this.#making.run(async () => {
       const keys = {
         'SCRAM-SHA-256': await this.#keysOf(id, 'SCRAM-SHA-256'),
         'SCRAM-SHA-512': await this.#keysOf(id, 'SCRAM-SHA-512'),
       }
       const issuedMs = this.#environment.wallMs()
-      const endsMs = issuedMs + (lifetimeMs > 0 ? Math.min(lifetimeMs, lifetimeMsMax) : lifetimeMsMax)
+      const allowedMs = lifetimeMs > 0 ? Math.min(lifetimeMs, lifetimeMsMax) : lifetimeMsMax
+      const endsMs = Math.min(issuedMs + allowedMs, expiresMsMax)
       const expiresMs = Math.min(issuedMs + expiryMs, endsMs)
       const token = { id, owner, requester, renewers, issuedMs, expiresMs, endsMs }
-      const entry = tokenEntry(token, keys)
+      const entry = { ...tokenEntry(token, keys), preconditions }
       if (!mayOwn(this.#store.entries('delegation-token'), owner, entry)) return 'too-many'
       return (await this.#isDone(entry)) ? token : 'unavailable'
     })

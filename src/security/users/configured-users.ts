@@ -1,6 +1,7 @@
 import { createHmac } from 'node:crypto'
 import { jaasOptions } from '../../base/jaas-options.ts'
 import { isSame } from '../../protocol/scram/keys.ts'
+import type { SaslSession } from '../sasl/mechanism.ts'
 import type { Passwords } from '../sasl/plain.ts'
 import type { UserNames } from './tried-user.ts'
 
@@ -25,16 +26,19 @@ export class ConfiguredUsers implements Passwords, UserNames {
     return this.#marks.has(user) || this.#others.has(user)
   }
 
-  deletionOf(user: string): () => boolean {
-    return this.#marks.has(user) ? () => false : this.#others.deletionOf(user)
+  passwordSession(user: string, password: string): SaslSession {
+    return this.#isConfigured(user, password)
+      ? { principal: { name: user, scope: null }, expiresMs: null, isByToken: false }
+      : this.#others.passwordSession(user, password)
   }
 
   isPassword(user: string, password: string, clientHost: string): boolean | Promise<boolean> {
+    return this.#isConfigured(user, password) || this.#others.isPassword(user, password, clientHost)
+  }
+
+  #isConfigured(user: string, password: string): boolean {
     const mark = this.#marks.get(user)
-    return (
-      (mark !== undefined && isSame(mark, this.#markOf(password))) ||
-      this.#others.isPassword(user, password, clientHost)
-    )
+    return mark !== undefined && isSame(mark, this.#markOf(password))
   }
 
   #markOf(password: string): Buffer {

@@ -13,7 +13,14 @@ it('whoever was let in is so for as long as their user or token is there', async
   const users = new Set(['ann'])
   const shown = new ShownUsers({
     environment,
-    passwords: { isPassword: () => true, deletionOf: (user) => () => !users.has(user) },
+    passwords: {
+      isPassword: () => true,
+      passwordSession: (name) => ({
+        principal: { name, scope: null, isOver: () => !users.has(name) },
+        expiresMs: null,
+        isByToken: false,
+      }),
+    },
     apiKeys: { principalOf: () => null },
     tokens: {
       check: async () => ({ isValid: true, user: 'bob', expiresMs: environment.wallMs() + 1_000 }),
@@ -44,10 +51,11 @@ it('whoever was let in as a deleted user is not so again as a later one of the n
   })
   await give('first')
   const first = await shown.byPassword('ann', 'first', 'host')
-  await give('second')
   expect(first?.isOver?.()).toBe(false)
+  await give('second')
+  expect(first?.isOver?.()).toBe(true)
   await accounts.change([{ user: 'ann', keys: [[SHA_256, null]] }])
-  await give('third')
-  const later = await shown.byPassword('ann', 'third', 'host')
+  await give('first')
+  const later = await shown.byPassword('ann', 'first', 'host')
   expect([first?.isOver?.(), later?.isOver?.()]).toEqual([true, false])
 })

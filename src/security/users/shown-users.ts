@@ -25,7 +25,7 @@ export class ShownUsers implements Authenticator {
   async byPassword(name: string, password: string, clientHost: string): Promise<Principal | null> {
     const isRight = await this.#proofs.passwords.isPassword(name, password, clientHost)
     if (!isRight) return this.#refuse(clientHost, name)
-    return { name, scope: null, isOver: this.#proofs.passwords.deletionOf(name) }
+    return this.#proofs.passwords.passwordSession(name, password).principal
   }
 
   async byToken(token: string, clientHost: string): Promise<Principal | null> {
@@ -39,7 +39,12 @@ export class ShownUsers implements Authenticator {
     const verdict = await this.#proofs.tokens?.check(token)
     if (verdict?.isValid !== true) return null
     const { user, expiresMs } = verdict
-    return { name: user, scope: null, isOver: () => this.#proofs.environment.wallMs() >= expiresMs }
+    return {
+      name: user,
+      scope: null,
+      expiresMs,
+      isOver: () => this.#proofs.environment.wallMs() >= expiresMs,
+    }
   }
 
   async #refuse(clientHost: string, user: string | null): Promise<null> {

@@ -8,6 +8,7 @@ import {
 } from '../../protocol/scram/keys.ts'
 import type { AccessStore } from '../access-store.ts'
 import { removalsOf } from '../owned-entries.ts'
+import type { SaslSession } from '../sasl/mechanism.ts'
 import type { Passwords } from '../sasl/plain.ts'
 import { keysText, readKeysText } from './keys-text.ts'
 import type { PasswordChecks } from './password-checks.ts'
@@ -55,7 +56,26 @@ export class UserAccounts implements Passwords, UserNames {
   }
 
   /** See Passwords. */
-  deletionOf(user: string): () => boolean {
+  passwordSession(user: string): SaslSession {
+    return this.#sessionOf(user, () => this.#checkedBy(user))
+  }
+
+  /** The session of a client that has just authenticated with SCRAM. */
+  scramSession(user: string, mechanism: ScramMechanism): SaslSession {
+    return this.#sessionOf(user, () => mechanism)
+  }
+
+  #sessionOf(user: string, mechanismOf: () => ScramMechanism): SaslSession {
+    const storedKeys = (): string => this.#store.entries('user').get(user)?.get(mechanismOf()) ?? ''
+    const credential = { user, mechanism: mechanismOf(), keys: storedKeys() }
+    const isRevoked = this.#deletionOf(user)
+    const isOver = (): boolean => isRevoked() || storedKeys() !== credential.keys
+    const principal = { name: user, scope: null, isOver, credential }
+    return { principal, expiresMs: null, isByToken: false, isRevoked }
+  }
+
+  /** Returns a check of whether this user has been deleted since, even if a new user has the same name. */
+  #deletionOf(user: string): () => boolean {
     if (!this.has(user)) return () => true
     const deletion = this.#deletions.get(user) ?? { isDone: false }
     this.#deletions.set(user, deletion)

@@ -160,7 +160,10 @@ async function create(
   if (typeof open === 'number') return open
   if (renewers.length > RENEWERS_MAX) return ERROR_CODES.POLICY_VIOLATION
   const names = renewers.map(({ principalName }) => principalName)
-  const created = await open.create({ owner, requester, renewers: names, lifetimeMs: maxLifetimeMs })
+  const created = await open.create(
+    { owner, requester, renewers: names, lifetimeMs: maxLifetimeMs },
+    connection.principal,
+  )
   return typeof created === 'string' ? CODE_OF[created] : created
 }
 
