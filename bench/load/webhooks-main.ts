@@ -212,6 +212,7 @@ async function measureOrdered(task: Extract<WebhooksTask, { kind: 'ordered' }>):
     concurrency: 100,
     retry,
     breaker: null,
+    body: 'as_is',
   }))
   const producer = new Producer(await openCluster(bootstrap), { lingerMs: 0 })
   const startMs = performance.now()

@@ -166,7 +166,7 @@ export function webhookAddCommand(command: Command, wiring: Wiring): void {
     .addOption(
       new Option(
         '--retry <profile>',
-        'retry schedule for failed webhook deliveries: short lasts about 30 seconds, long about 28 hours (default: short)',
+        'retry schedule for failed webhook deliveries: standard starts after 1 second and lasts about 28 hours, short lasts about 30 seconds, long has fewer early retries than standard (default: standard)',
       ).choices(RETRY_PROFILES),
     )
     .option(

@@ -32,7 +32,7 @@ async function webhookPreview(
   value: string | undefined,
   { mode, envelope = false, secret, topic, key, header = [] }: PreviewOptions,
 ): Promise<number> {
-  const settings: MessageSettings = { mode, body: envelope ? 'envelope' : 'as_is' }
+  const settings: MessageSettings = envelope ? { mode, body: 'envelope' } : { mode }
   const secrets = secret ?? (mode === 'raw' ? [] : [newSecret(io.environment.randomBytes(SECRET_BYTES))])
   const problem =
     settingsProblem(settings) ?? secrets.map((one) => secretProblem(one, mode)).find((one) => one !== null)

@@ -45,6 +45,18 @@ export const MUTANTS: readonly Mutant[] = [
     'this.#quietUntilMs = Math.max(this.#quietUntilMs, nowMs + quietMs)',
     '',
   ),
+  mutant(
+    'a rejected record counts against the circuit breaker',
+    RECEIVER,
+    "cause === null || cause === 'record'",
+    'cause === null',
+  ),
+  mutant(
+    'a throttled record has no backoff',
+    OUTLET,
+    'backoffMs(retry, delivery.throttles,',
+    'backoffMs(retry, 1,',
+  ),
   mutant('a webhook that is halted gets more', OUTLET, 'this.#webhook.halt === null && !notes', '!notes'),
   mutant('a webhook is never full', OUTLET, 'this.#parkedCount >= this.#parkedMax', 'false'),
   mutant('a success does not end a time of failures', RECEIVER, 'isDelivered ? null :', ''),

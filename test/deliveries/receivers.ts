@@ -4,6 +4,7 @@ import type { SimulatedProcess } from '../sim/clock.ts'
 import { MOODS, type Mood, type Subscriber } from './subscriber.ts'
 
 const FAULT = { fault: 'connection_refused' } as const
+const REJECTED: SentAnswer = { status: 400, headers: {}, body: 'invalid' }
 
 /** All receivers of webhooks. Each is found by its URL. */
 export class Receivers {
@@ -32,7 +33,7 @@ export class Receivers {
     const subscriber = this.byUrl.get(request.url)!
     const settle = subscriber.began(request)
     const mood = subscriber.mood === 'mixed' ? this.#chance.pick(MOODS) : subscriber.mood
-    const outcome = this.#outcomeOf(mood)
+    const outcome = subscriber.rejects(request) ? REJECTED : this.#outcomeOf(mood)
     await process.sleep(mood === 'hanging' ? request.timeoutMs : this.#delayMs(mood))
     settle(outcome)
     return outcome

@@ -34,6 +34,8 @@ interface Fate {
   notedAttempts: number
   /** The number of failed attempts ever. */
   failures: number
+  /** The 429 responses since the last failover. */
+  throttles: number
   /** There is no attempt before. */
   nextMs: number
   letters: number
@@ -88,6 +90,11 @@ export class Subscriber {
 
   get definition(): Definition {
     return this.definitions.at(-1)!.definition
+  }
+
+  /** Returns whether a healthy receiver responds with 400. A steady one does so for three of every ten records. */
+  rejects({ body }: SentRequest): boolean {
+    return this.isSteady && (JSON.parse(String(body)) as { offset: number }).offset % 10 < 3
   }
 
   /** A request has begun. Returns what is to be told of its outcome. */
@@ -164,10 +171,12 @@ export class Subscriber {
       return
     }
     if ('status' in outcome && (outcome.status === 429 || outcome.status === 410)) {
-      this.#holdUntilMs = Math.max(
-        this.#holdUntilMs,
-        nowMs + Number(outcome.headers['retry-after'] ?? 1) * 1_000,
-      )
+      // Without Retry-After, a 429 for a record that has been tried before delays only that record.
+      const isRetry =
+        outcome.status === 429 && (fate.failures > 0 || fate.throttles > 0 || fate.replayedMs > 0)
+      const seconds = Number(outcome.headers['retry-after'] ?? (isRetry ? 0 : 1))
+      this.#holdUntilMs = Math.max(this.#holdUntilMs, nowMs + seconds * 1_000)
+      if (outcome.status === 429) fate.nextMs = nowMs + Math.min(300, 2 ** fate.throttles++) * 1_000
       return
     }
     fate.failures++
@@ -227,6 +236,7 @@ export class Subscriber {
       fate.isOver = fate.isSettled
       fate.attempts = fate.notedAttempts
       fate.nextMs = 0
+      fate.throttles = 0
     }
   }
 
@@ -270,6 +280,7 @@ export class Subscriber {
       attempts: 0,
       notedAttempts: 0,
       failures: 0,
+      throttles: 0,
       nextMs: 0,
       letters: 0,
       replayedMs: 0,

@@ -159,11 +159,12 @@ export class World implements Ground {
       url,
       topics: topics.length === 0 ? ['orders'] : topics,
       starts_at: chance.pick(['latest', 'earliest']),
-      retry: { jitter: 0 },
+      retry: { profile: 'short', jitter: 0 },
       breaker: null,
       ...(chance.is(0.3) ? { filter: [{ header: 'region', in: this.#regions() }] } : {}),
     }
-    if (isSteady) return base
+    // A steady receiver rejects some records, which must not open its circuit breaker.
+    if (isSteady) return { ...base, breaker: { min_requests: 2, open_ms: 60_000 } }
     return {
       ...base,
       ordering: chance.pick(['none', 'key', 'partition']),

@@ -97,7 +97,7 @@ const MEMBERS: Readonly<Record<string, Draw>> = {
   timeout_ms: oneOf(100, 30_000),
   retry: some({
     schedule_ms: several(oneOf(0, 1, 1_000, 7 * 86_400_000), 4),
-    profile: oneOf('short', 'long'),
+    profile: oneOf('standard', 'short', 'long'),
     jitter: oneOf(0, 0.2, 1),
   }),
   breaker: (chance) =>

@@ -45,11 +45,14 @@ const HEADER_NAMES = [
   'webhook-id',
   'idempotency-key',
   'region',
+  'traceparent',
+  'tracestate',
   'ü',
 ]
 const HEADER_TEXTS = [
   'invoice.paid',
   'eu',
+  `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`,
   'application/json',
   'application/cloudevents+json',
   'a\r\nb: c',
@@ -164,6 +167,7 @@ function sent(webhook: Webhook, choice: Choice, signer: Signer, record: SomeReco
   const isOwn = record.headers.some(({ key }) => key === 'content-type')
   if ((body === 'envelope' && mode !== 'raw') || (isStructured && !isOwn))
     promised(isObject(String(request.body)), 'an envelope is JSON')
+  if (mode !== 'raw' && body !== 'as_is') JSON.parse(String(request.body))
   if (mode === 'standard') isSigned(webhook, request)
   return isWanted ? 'wanted' : 'not wanted'
 }

@@ -20,6 +20,7 @@ const LATE_MS = 5_000
 const PATIENT = {
   topics: [TOPIC],
   starts_at: 'earliest',
+  body: 'as_is',
   timeout_ms: 1_000,
   retry: { schedule_ms: new Array<number>(100).fill(500) },
   breaker: { open_ms: 100 },

@@ -21,7 +21,7 @@ it('a schedule calls one webhook, whatever that filters, under the id of the run
     filter: [{ header: 'region', in: ['eu'] }],
     projection: { id: '$.id' },
   })
-  await rig.ask('PUT', '/other', { url: `${url}/other`, topics })
+  await rig.ask('PUT', '/other', { url: `${url}/other`, topics, body: 'as_is' })
   const target = { webhook: 'called', value: '{"report":"daily"}', headers: { 'event-type': 'report.due' } }
   expect((await rig.ask('PUT', '/v1/schedules/report', schedule(target))).status).toBe(201)
   // Of the first the topic is made.
@@ -38,7 +38,7 @@ it('a schedule calls one webhook, whatever that filters, under the id of the run
 })
 
 it('a webhook that is made anew gets none of the calls of its former one', async () => {
-  const webhook = { url: `${rig.receiver.url}/anew`, topics: ['orders'] }
+  const webhook = { url: `${rig.receiver.url}/anew`, topics: ['orders'], body: 'as_is' }
   await rig.ask('PUT', '/v1/schedules/anew', schedule({ webhook: 'anew', value: 'early' }))
   await trigger('anew')
   await rig.ask('PUT', '/anew', webhook)

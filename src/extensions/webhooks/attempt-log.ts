@@ -3,7 +3,9 @@ import type { SourceTopics } from '../../machine/system/source-topics.ts'
 import type { PartitionId } from '../../machine/system/system-machine.ts'
 import type { DecodedRecord } from '../../protocol/records.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../../protocol/webhook-attempts-topic.ts'
-import type { AttemptState } from './attempt-record.ts'
+import { type AttemptState, INSTANCE_HEADER } from './attempt-record.ts'
+import { headerText } from './message/record-text.ts'
+import type { Webhook } from './webhook-command.ts'
 
 /** The kinds of events in the topic beside attempts; attempt-record.ts writes them. */
 export const OTHER_EVENTS = ['missed', 'breaker', 'disabled'] as const
@@ -24,8 +26,8 @@ export type ToldEvent = ToldAttempt | { readonly type: (typeof OTHER_EVENTS)[num
 
 /** The part of the topic that is searched. */
 interface Search {
-  /** The webhook. */
-  readonly id: string
+  /** The attempts of deleted webhooks that had the same name are left out. */
+  readonly webhook: Webhook
   /** The attempts that are told before this time are left out; null: none is. */
   readonly sinceMs: number | null
   /** The offset before which it begins; null: the end. */
@@ -54,7 +56,7 @@ export class AttemptLog {
    * it can be gone on; null: there are no more. Undefined: the topic can't be read now.
    */
   async search(
-    { id, sinceMs, before, lookMs }: Search,
+    { webhook: { id, instance }, sinceMs, before, lookMs }: Search,
     look: (event: ToldEvent) => boolean,
   ): Promise<number | null | undefined> {
     const topic = this.#topics.find(WEBHOOK_ATTEMPTS_TOPIC)
@@ -70,8 +72,12 @@ export class AttemptLog {
       const from = Math.max(first, until - WINDOW)
       const records = await this.#read(source, from, until, key)
       if (records === null) return undefined
-      for (const { offset, value } of records.reverse())
-        if (!look(JSON.parse(String(value)) as ToldEvent)) return offset > first ? offset : null
+      for (const { offset, value, headers } of records.reverse())
+        if (
+          headerText(headers, INSTANCE_HEADER) === (instance ?? null) &&
+          !look(JSON.parse(String(value)) as ToldEvent)
+        )
+          return offset > first ? offset : null
       until = from
       if (this.#environment.monotonicMs() > overMs) break
     }

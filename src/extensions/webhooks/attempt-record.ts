@@ -1,7 +1,7 @@
 import type { SendFault, SentAnswer } from '../../base/http-sender.ts'
 import type { EffectRecord } from '../../machine/system/system-machine.ts'
 import type { Delivery, Track } from './delivery/track.ts'
-import type { HaltReason } from './webhook-command.ts'
+import type { HaltReason, Webhook } from './webhook-command.ts'
 
 /**
  * The states of a message behind an attempt:
@@ -35,7 +35,7 @@ export interface Attempt {
 /** An attempt as the topic of attempts tells it. */
 export function attemptRecord({ track, offset }: Delivery, attempt: Attempt): EffectRecord {
   const { outcome, atMs, durationMs, nextMs } = attempt
-  return recordOf(track.outlet.id, {
+  return recordOf(track.outlet.webhook, {
     type: 'attempt',
     webhook: track.outlet.id,
     message: attempt.messageId,
@@ -53,7 +53,7 @@ export function attemptRecord({ track, offset }: Delivery, attempt: Attempt): Ef
 
 /** Records that were deleted before they could be sent. */
 export function missedRecord(track: Track, count: number, atMs: number): EffectRecord {
-  return recordOf(track.outlet.id, {
+  return recordOf(track.outlet.webhook, {
     type: 'missed',
     webhook: track.outlet.id,
     topic: track.topic,
@@ -64,15 +64,24 @@ export function missedRecord(track: Track, count: number, atMs: number): EffectR
 }
 
 /** Requests are held back, since too many have failed, or no more. */
-export function breakerRecord(id: string, state: 'opened' | 'closed', atMs: number): EffectRecord {
-  return recordOf(id, { type: 'breaker', webhook: id, state, at: new Date(atMs).toISOString() })
+export function breakerRecord(webhook: Webhook, state: 'opened' | 'closed', atMs: number): EffectRecord {
+  return recordOf(webhook, { type: 'breaker', webhook: webhook.id, state, at: new Date(atMs).toISOString() })
 }
 
 /** Nothing is sent to a webhook any more until somebody resumes it. */
-export function disabledRecord(id: string, reason: HaltReason, atMs: number): EffectRecord {
-  return recordOf(id, { type: 'disabled', webhook: id, reason, at: new Date(atMs).toISOString() })
+export function disabledRecord(webhook: Webhook, reason: HaltReason, atMs: number): EffectRecord {
+  return recordOf(webhook, {
+    type: 'disabled',
+    webhook: webhook.id,
+    reason,
+    at: new Date(atMs).toISOString(),
+  })
 }
 
-function recordOf(id: string, value: object): EffectRecord {
-  return { key: Buffer.from(id), value: Buffer.from(JSON.stringify(value)) }
+/** The header that holds `Webhook.instance` in the records of the attempts topic. */
+export const INSTANCE_HEADER = 'webhook-instance'
+
+function recordOf({ id, instance }: Webhook, value: object): EffectRecord {
+  const headers = instance === undefined ? [] : [{ key: INSTANCE_HEADER, value: Buffer.from(instance) }]
+  return { key: Buffer.from(id), value: Buffer.from(JSON.stringify(value)), headers }
 }

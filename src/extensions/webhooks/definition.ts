@@ -16,8 +16,14 @@ import type { MessageSettings } from './message/settings.ts'
 export const ORDERINGS = ['none', 'key', 'partition'] as const
 type Ordering = (typeof ORDERINGS)[number]
 
-/** The fate of a key whose records wait behind one that fails, when there is no room for more of them. */
-export const PARKED_POLICIES = ['wait', 'dead_letter'] as const
+/**
+ * The ways to handle a webhook that has `parked_max` parked records:
+ *
+ * - `shorten_retries`: retry the oldest failing record now, and dead-letter it if it fails although the receiver is healthy.
+ * - `wait`: stop reading until a retry schedule ends.
+ * - `dead_letter`: dead-letter the failing key or partition with the most parked records, including all of those.
+ */
+export const PARKED_POLICIES = ['shorten_retries', 'wait', 'dead_letter'] as const
 
 /** A webhook as a client gives it, and is shown it again. */
 export interface Definition extends MessageSettings, ChoiceSettings {

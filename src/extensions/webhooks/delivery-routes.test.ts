@@ -17,6 +17,7 @@ async function put(id: string, more: object = {}): Promise<void> {
     url: `${rig.receiver.url}/${id}`,
     topics: ['orders'],
     retry,
+    body: 'as_is',
     ...more,
   })
   expect(status).toBeLessThan(300)
@@ -60,6 +61,22 @@ describe('attempts', () => {
     expect(seen).toEqual(all)
     expect(await ask('GET', '/tried/attempts?since=yesterday')).toMatchObject({ status: 400 })
     await ask('DELETE', '/tried')
+  })
+
+  it('of a deleted webhook are neither shown nor replayed for a new one with its name', async () => {
+    rig.receiver.answer = ({ body }) => ({ status: body === 'old' ? 400 : 200 })
+    await put('reborn')
+    await rig.produce('orders', 'old')
+    await rig.attempts('reborn', 2)
+    await put('reborn', { description: 'an update keeps the attempts' })
+    expect(await rig.attempts('reborn', 0)).toHaveLength(2)
+    await ask('DELETE', '/reborn')
+    await put('reborn')
+    expect(await rig.attempts('reborn', 0)).toEqual([])
+    expect((await ask('POST', '/reborn/replay', { status: 'failed' })).body).toEqual({ offsets: 0 })
+    const offset = await rig.produce('orders', 'new')
+    expect(await rig.attempts('reborn', 1)).toMatchObject([{ offset, state: 'delivered' }])
+    await ask('DELETE', '/reborn')
   })
 
   it('are of one webhook alone, though all are told in one topic', async () => {

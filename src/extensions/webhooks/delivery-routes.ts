@@ -94,7 +94,7 @@ async function attempts(webhooks: Webhooks, request: HttpRequest): Promise<HttpA
   if (environment === null || sourceTopics === null) return problemAnswer(notReady())
   const found: ToldEvent[] = []
   const before = cursor === '' ? null : Number(cursor)
-  const search = { id, sinceMs, before, lookMs: LOOK_MS }
+  const search = { webhook: known.state.webhook, sinceMs, before, lookMs: LOOK_MS }
   const next = await new AttemptLog(sourceTopics, environment).search(search, (event) => {
     const isAttempt = event.type === 'attempt'
     const isWanted =

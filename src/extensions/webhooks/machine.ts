@@ -159,7 +159,15 @@ export class WebhookMachine
     if (held === undefined) {
       // None that a former webhook of this name has had.
       const version = Math.max(1, Math.floor(now.wallMs))
-      const webhook = { id, version, definition, secrets, halt: null, failingSinceMs: null }
+      const webhook = {
+        id,
+        instance: now.uniqueId(),
+        version,
+        definition,
+        secrets,
+        halt: null,
+        failingSinceMs: null,
+      }
       return this.#changed(webhook, ticket, [{ kind: 'webhook', webhook }, ...moves], {
         isNew: true,
         secret: shown,
@@ -221,7 +229,10 @@ export class WebhookMachine
   #note(progress: Progress, ticket: number, now: SystemNow): Decision {
     const { moves, dropped, seen, forgotten, failing, letters } = progress
     const halts = progress.halts.filter(({ id }) => this.book.get(id)?.webhook.halt === null)
-    const told = [...progress.told, ...halts.map(({ id, reason }) => disabledRecord(id, reason, now.wallMs))]
+    const told = [
+      ...progress.told,
+      ...halts.map(({ id, reason }) => disabledRecord(this.book.get(id)!.webhook, reason, now.wallMs)),
+    ]
     const { effects, missing } = effectsOf(told, letters, now)
     if (missing.size > 0) return answer(ticket, { kind: 'missing', topics: [...missing] })
     const isThere = ({ id }: { readonly id: string }) => this.book.get(id) !== undefined

@@ -4,7 +4,7 @@ import type { SourceTopics } from '../../machine/system/source-topics.ts'
 import type { PartitionId } from '../../machine/system/system-machine.ts'
 import type { AttemptLog } from './attempt-log.ts'
 import { type Fault, malformed, notReady } from './problem.ts'
-import type { Replay, WebhookState } from './webhook-command.ts'
+import type { Replay, Webhook, WebhookState } from './webhook-command.ts'
 
 /** The records that are to be sent again, as a client names them. */
 export interface ReplayRequest {
@@ -47,7 +47,7 @@ export async function replaysOf(
   const fault = faultOf(request, asked, state)
   if (fault !== null) return malformed(fault)
   if (!isByAttempts(request)) return rangesOf(asked, state, topics)
-  const found = await triedRecords(asked, state.webhook.id, log)
+  const found = await triedRecords(asked, state.webhook, log)
   return 'fault' in found ? found : singlesOf(found, topics)
 }
 
@@ -138,14 +138,14 @@ type Tried = ReadonlyMap<
 >
 
 /** Looks through the attempts for messages, or for those that have failed and were not delivered since. */
-async function triedRecords(asked: Asked, id: string, log: AttemptLog): Promise<Tried | Fault> {
+async function triedRecords(asked: Asked, webhook: Webhook, log: AttemptLog): Promise<Tried | Fault> {
   const { topic, partition, messages, status, sinceMs, untilMs } = asked
   const tried = new Map<string, { topic: string; partition: number; offsets: Set<number> }>()
   const left = messages === undefined ? null : new Set(messages)
   /** Messages whose last attempt was seen. */
   const settled = new Set<string>()
   let count = 0
-  const rest = await log.search({ id, sinceMs, before: null, lookMs: LOOK_MS }, (attempt) => {
+  const rest = await log.search({ webhook, sinceMs, before: null, lookMs: LOOK_MS }, (attempt) => {
     if (attempt.type !== 'attempt' || settled.has(attempt.message)) return true
     const { message, offset, state } = attempt
     if (left !== null && !left.has(message)) return true

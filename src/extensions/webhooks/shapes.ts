@@ -4,7 +4,7 @@ import { ALGORITHMS } from '../../base/rate/definition.ts'
 import { CHOICE_MEMBERS } from './choice/shapes.ts'
 import { ORDERINGS, PARKED_POLICIES, TIMEOUT_MS_MAX } from './definition.ts'
 import { BREAKER, RETRY } from './delivery/shapes.ts'
-import { MODES } from './message/settings.ts'
+import { BODIES, MODES } from './message/settings.ts'
 
 const DAY_MS = 86_400_000
 /** The most webhooks of one request: the URL of each is looked at. */
@@ -121,9 +121,9 @@ const DEFINITION = {
   },
   body: {
     type: 'string',
-    enum: ['as_is', 'envelope'],
+    enum: BODIES,
     description:
-      'The webhook request body: `as_is` sends the record value unchanged, and `envelope` wraps it in a JSON object. Default: `as_is`.',
+      'The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`.',
   },
   headers: {
     type: 'object',
@@ -174,7 +174,7 @@ const DEFINITION = {
     type: 'string',
     enum: PARKED_POLICIES,
     description:
-      'What happens when a webhook has `max_parked` records waiting for a retry or behind one: `wait` stops reading new records, and `dead_letter` dead-letters the failing key or partition with the most such records. Default: `wait`.',
+      'What happens when a webhook has `max_parked` records waiting for a retry or behind one. `shorten_retries` retries the oldest record that has had six attempts at once, and dead-letters it if it fails although the receiver is healthy. `wait` stops reading new records. `dead_letter` dead-letters the failing key or partition with the most such records. Default: `shorten_retries`.',
   },
   dead_letter: {
     ...TOPIC,

@@ -21,6 +21,8 @@ export interface Halt {
 /** A webhook, without how far it is. */
 export interface Webhook {
   readonly id: string
+  /** Distinguishes this webhook from deleted ones that had its name. Older data has none. */
+  readonly instance?: string
   readonly version: number
   readonly definition: Definition
   /** The newest first. */

@@ -18,6 +18,12 @@ const TOLD: readonly Told[] = [
     [],
     'Records that were deleted from their topic before a webhook delivered them.',
   ],
+  [
+    'millrace_webhook_failing',
+    'gauge',
+    [],
+    'Active webhooks whose last request failed. The `failing_since` field of a webhook shows when its failures began.',
+  ],
   ['millrace_webhook_in_flight_requests', 'gauge', [], 'Webhook requests in flight.'],
   [
     'millrace_webhook_pending_records',
@@ -47,9 +53,10 @@ export function samplesOf(metric: string, book: WebhookBook): readonly SystemSam
     return Object.entries(states).map(([state, value]) => ({ labels: { state }, value }))
   if (metric === 'millrace_webhook_missed_total') return [{ labels: {}, value: missed }]
   const statuses = { active: 0, paused: 0, disabled: 0 }
-  const sums = { in_flight_requests: 0, pending_records: 0, open_circuit_breakers: 0 }
+  const sums = { failing: 0, in_flight_requests: 0, pending_records: 0, open_circuit_breakers: 0 }
   for (const [id, { webhook }] of book.entries()) {
     statuses[statusOf(webhook)]++
+    if (webhook.halt === null && webhook.failingSinceMs !== null) sums.failing++
     const status = book.statusOf(id)
     if (status === null) continue
     sums.in_flight_requests += status.sending

@@ -1335,19 +1335,19 @@ export type WebhookRateLimit = {
 export type WebhookRetry = {
   /** The delay before each retry of a webhook delivery, in milliseconds. The number of entries is the number of retries. Overrides the predefined schedule in `profile`. */
   "schedule_ms"?: (number)[]
-  /** A predefined retry schedule for failed webhook deliveries. `short` waits 1, 2, 4, 8 and 16 seconds. `long` waits 5 seconds, 5 minutes, 30 minutes, then 2, 5, 10 and 10 hours. Default: `short`. */
-  "profile"?: "short" | "long"
+  /** A predefined retry schedule for failed webhook deliveries. `standard` waits 1, 2, 4, 8 and 16 seconds, 1, 5 and 30 minutes, then 2, 5, 10 and 10 hours. `short` stops after the first five retries. `long` waits 5 seconds, 5 minutes, 30 minutes, then 2, 5, 10 and 10 hours. Default: `standard`. */
+  "profile"?: "standard" | "short" | "long"
   /** The largest fraction by which each webhook retry delay is randomly shortened or lengthened. Use 0 for exact delays. Default: 0.2. */
   "jitter"?: number
 }
 
 /** Settings for the circuit breaker, which stops requests to a failing webhook receiver. Set to null to turn the circuit breaker off. */
 export type WebhookBreaker = {
-  /** The fraction of recent webhook requests that must fail to open the circuit breaker. Default: 0.5. */
+  /** The fraction of recent webhook requests that must fail with a timeout, a connection error or status 408, 502, 503 or 504 to open the circuit breaker. Default: 0.5. */
   "failure_ratio"?: number
   /** The number of recent webhook requests from which the circuit breaker calculates the failure ratio. Default: 20. */
   "window"?: number
-  /** The minimum number of webhook requests before the circuit breaker can open. This many consecutive failures always open it. Capped at `window`, the number of recent requests it tracks. Default: 10. */
+  /** The minimum number of webhook requests before the circuit breaker can open. It also opens when this many different records fail in a row, unless the receiver rejects them with a status such as 400 or 422. Capped at `window`, the number of recent requests it tracks. Default: 10. */
   "min_requests"?: number
   /** How long the webhook's circuit breaker stays open before a probe request, in milliseconds. The time doubles after each failed probe, up to ten times this value. Default: 30 seconds. */
   "open_ms"?: number
@@ -1420,8 +1420,8 @@ export type Webhook = {
   }
   /** The webhook's request format and signature scheme. Default: `standard` (Standard Webhooks). */
   "mode"?: "standard" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
-  /** The webhook request body: `as_is` sends the record value unchanged, and `envelope` wraps it in a JSON object. Default: `as_is`. */
-  "body"?: "as_is" | "envelope"
+  /** The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`. */
+  "body"?: "json" | "as_is" | "envelope"
   /** Extra HTTP headers to send with every webhook request. */
   "headers"?: {
     [name: string]: string
@@ -1439,8 +1439,8 @@ export type Webhook = {
   "breaker"?: WebhookBreaker
   /** The maximum number of records that the webhook may park. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000. */
   "max_parked"?: number
-  /** What happens when a webhook has `max_parked` records waiting for a retry or behind one: `wait` stops reading new records, and `dead_letter` dead-letters the failing key or partition with the most such records. Default: `wait`. */
-  "when_parked_full"?: "wait" | "dead_letter"
+  /** What happens when a webhook has `max_parked` records waiting for a retry or behind one. `shorten_retries` retries the oldest record that has had six attempts at once, and dead-letters it if it fails although the receiver is healthy. `wait` stops reading new records. `dead_letter` dead-letters the failing key or partition with the most such records. Default: `shorten_retries`. */
+  "when_parked_full"?: "shorten_retries" | "wait" | "dead_letter"
   /** The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`. */
   "dead_letter"?: string
   /** Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days. */
@@ -1482,8 +1482,8 @@ export type WebhookBatchItem = {
   }
   /** The webhook's request format and signature scheme. Default: `standard` (Standard Webhooks). */
   "mode"?: "standard" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
-  /** The webhook request body: `as_is` sends the record value unchanged, and `envelope` wraps it in a JSON object. Default: `as_is`. */
-  "body"?: "as_is" | "envelope"
+  /** The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`. */
+  "body"?: "json" | "as_is" | "envelope"
   /** Extra HTTP headers to send with every webhook request. */
   "headers"?: {
     [name: string]: string
@@ -1501,8 +1501,8 @@ export type WebhookBatchItem = {
   "breaker"?: WebhookBreaker
   /** The maximum number of records that the webhook may park. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000. */
   "max_parked"?: number
-  /** What happens when a webhook has `max_parked` records waiting for a retry or behind one: `wait` stops reading new records, and `dead_letter` dead-letters the failing key or partition with the most such records. Default: `wait`. */
-  "when_parked_full"?: "wait" | "dead_letter"
+  /** What happens when a webhook has `max_parked` records waiting for a retry or behind one. `shorten_retries` retries the oldest record that has had six attempts at once, and dead-letters it if it fails although the receiver is healthy. `wait` stops reading new records. `dead_letter` dead-letters the failing key or partition with the most such records. Default: `shorten_retries`. */
+  "when_parked_full"?: "shorten_retries" | "wait" | "dead_letter"
   /** The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`. */
   "dead_letter"?: string
   /** Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days. */
@@ -1561,8 +1561,8 @@ export type NewWebhook = {
   }
   /** The webhook's request format and signature scheme. Default: `standard` (Standard Webhooks). */
   "mode"?: "standard" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
-  /** The webhook request body: `as_is` sends the record value unchanged, and `envelope` wraps it in a JSON object. Default: `as_is`. */
-  "body"?: "as_is" | "envelope"
+  /** The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`. */
+  "body"?: "json" | "as_is" | "envelope"
   /** Extra HTTP headers to send with every webhook request. */
   "headers"?: {
     [name: string]: string
@@ -1580,8 +1580,8 @@ export type NewWebhook = {
   "breaker"?: WebhookBreaker
   /** The maximum number of records that the webhook may park. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000. */
   "max_parked"?: number
-  /** What happens when a webhook has `max_parked` records waiting for a retry or behind one: `wait` stops reading new records, and `dead_letter` dead-letters the failing key or partition with the most such records. Default: `wait`. */
-  "when_parked_full"?: "wait" | "dead_letter"
+  /** What happens when a webhook has `max_parked` records waiting for a retry or behind one. `shorten_retries` retries the oldest record that has had six attempts at once, and dead-letters it if it fails although the receiver is healthy. `wait` stops reading new records. `dead_letter` dead-letters the failing key or partition with the most such records. Default: `shorten_retries`. */
+  "when_parked_full"?: "shorten_retries" | "wait" | "dead_letter"
   /** The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`. */
   "dead_letter"?: string
   /** Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days. */

@@ -29,6 +29,7 @@ const WEBHOOKS = MANNERS.flatMap((manner) =>
 )
 const DEFINITION = {
   topics: [NUMBERS],
+  body: 'as_is',
   concurrency: 10,
   timeout_ms: 2_000,
   retry: { schedule_ms: [20, 50, 100], jitter: 0 },

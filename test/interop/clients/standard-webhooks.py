@@ -9,7 +9,7 @@ from standardwebhooks import Webhook, WebhookAsymmetric, WebhookVerificationErro
 
 def believes(checker, delivery):
     try:
-        checker.verify(delivery["body"], delivery["headers"], json_parse=False)
+        checker.verify(delivery["body"], delivery["headers"])
         return True
     except WebhookVerificationError as error:
         return str(error)

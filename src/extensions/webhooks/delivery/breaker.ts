@@ -23,6 +23,12 @@ export interface BegunRequest {
   readonly transition: Transition | null
 }
 
+/**
+ * How much a failure counts against the receiver. `strong` counts toward the failure ratio and the consecutive failures,
+ * `weak` only toward the consecutive failures, and `none` toward neither.
+ */
+export type Evidence = 'strong' | 'weak' | 'none'
+
 /** The longest pause before a probe, in first ones. */
 const PAUSE_GROWTH_MAX = 10
 
@@ -62,6 +68,11 @@ export class Breaker {
 
   get state(): BreakerState {
     return this.#state
+  }
+
+  /** The concurrency limit while the breaker ramps up after an outage; otherwise infinity. */
+  get allowed(): number {
+    return this.#allowed
   }
 
   /** How many requests may begin now, where `inFlight` are under way and `most` may be. */
@@ -105,14 +116,16 @@ export class Breaker {
     return 'closed'
   }
 
-  failed({ generation }: BegunRequest, nowMs: number): Transition | null {
+  /** Records a failed request. A failed probe reopens the breaker, and doubles the wait unless its evidence is `none`. */
+  failed({ generation }: BegunRequest, nowMs: number, evidence: Evidence = 'strong'): Transition | null {
     if (generation !== this.#generation) return null
-    if (this.#state === 'half_open')
-      this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_GROWTH_MAX * this.#openMs)
-    else {
-      this.#note(1)
+    if (this.#state === 'closed') {
+      if (evidence === 'none') return null
+      if (evidence === 'strong') this.#note(1)
+      else this.#failuresInRow++
       if (!this.#isFailing()) return null
-    }
+    } else if (evidence !== 'none')
+      this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_GROWTH_MAX * this.#openMs)
     this.#change('open')
     this.#probeAtMs = nowMs + this.#pauseMs
     return 'opened'

@@ -1,7 +1,7 @@
 import { Choice } from '../choice/choice.ts'
 import { type Definition, ORDERINGS, PARKED_POLICIES } from '../definition.ts'
 import { rateProblem } from '../given-webhook.ts'
-import { MODES } from '../message/settings.ts'
+import { BODIES, MODES } from '../message/settings.ts'
 import { RETRY_PROFILES } from './retry-plan.ts'
 
 /**
@@ -14,7 +14,7 @@ export function laterWords(definition: Definition): string | null {
   if (typeof choice === 'string') return choice
   const said: readonly (readonly [word: string | undefined, known: readonly string[]])[] = [
     [mode, MODES],
-    [body, ['as_is', 'envelope']],
+    [body, BODIES],
     [ordering, ORDERINGS],
     [policy, PARKED_POLICIES],
     [retry?.profile, RETRY_PROFILES],

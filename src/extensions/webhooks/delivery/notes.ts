@@ -6,7 +6,7 @@ import type { Cursor, Move } from '../cursor.ts'
 import { deadLetter } from '../dead-letter.ts'
 import { letterTopic } from '../dead-letter-topic.ts'
 import type { WebhookBook } from '../webhook-book.ts'
-import type { HaltReason, Letter, Progress, WebhookReply } from '../webhook-command.ts'
+import type { HaltReason, Letter, Progress, Webhook, WebhookReply } from '../webhook-command.ts'
 import type { SourceScans } from './source-scans.ts'
 import type { Delivery, Track } from './track.ts'
 
@@ -119,8 +119,8 @@ export class Notes {
     this.changed(track)
   }
 
-  breaker(id: string, state: 'opened' | 'closed'): void {
-    this.#tell(breakerRecord(id, state, this.#ports.environment.wallMs()))
+  breaker(webhook: Webhook, state: 'opened' | 'closed'): void {
+    this.#tell(breakerRecord(webhook, state, this.#ports.environment.wallMs()))
     this.#begin()
   }
 

@@ -16,9 +16,18 @@ import type { Notes } from './notes.ts'
 import { ReadAhead } from './read-ahead.ts'
 import { Receiver } from './receiver.ts'
 import type { RecordLoader } from './record-loader.ts'
-import { pauseMs, quietMs, retryAfterMs, verdictOf, verdictOfFault } from './retry-plan.ts'
+import {
+  ATTEMPTS_MIN,
+  backoffMs,
+  causeOf,
+  pauseMs,
+  retryAfterMs,
+  verdictOf,
+  verdictOfFault,
+} from './retry-plan.ts'
+import { RetryQueue } from './retry-queue.ts'
 import type { SendingTurns } from './sending-turns.ts'
-import { type Delivery, openDeliveries, type Track } from './track.ts'
+import { type Delivery, isRetry, newDelivery, openDeliveries, type Track } from './track.ts'
 
 /** The surroundings of outlets. */
 interface OutletPorts {
@@ -38,6 +47,9 @@ type Answered = Omit<Attempt, 'state' | 'nextMs'>
 const READY_MAX = 200
 /** Of a lane that is given up so many records are read together. */
 const GIVEN_UP_MAX = 100
+/** The longest backoff of a throttled record, and the number of such backoffs in about a day. */
+const THROTTLE_MS_MAX = 300_000
+const THROTTLES_MAX = 288
 
 const PARKED_FULL = { fault: 'parked_full' } as const
 
@@ -48,13 +60,17 @@ export class Outlet {
   #webhook: Webhook
   readonly #ports: OutletPorts
   readonly #receiver: Receiver
+  /** Deliveries that wait for their first attempt. */
   #ready: Delivery[] = []
   readonly #lanes = new Lanes()
-  readonly #timers = new Map<Delivery, Timer>()
+  readonly #retries: RetryQueue
   readonly #ahead: ReadAhead
   /** Deliveries that were given up, and whose dead letters are not noted. */
   #owed = 0
   #sending = 0
+  /** The part of `#sending` that is retries, and whether the last request was one. */
+  #retrying = 0
+  #wasRetry = false
   /** Deliveries whose records are being read to know their lanes. */
   #restoring = 0
   readonly #signer = new Signer()
@@ -69,6 +85,7 @@ export class Outlet {
     this.#webhook = webhook
     this.#ports = ports
     this.#receiver = new Receiver(webhook, isNew, ports)
+    this.#retries = new RetryQueue(ports.environment, () => this.pump())
     this.#ahead = new ReadAhead(ports.loader, ports.records)
     this.choice = choiceOf(webhook.definition)
   }
@@ -104,7 +121,7 @@ export class Outlet {
 
   /** Deliveries that wait for another attempt, behind others, or for their dead letters to be noted. */
   get #parkedCount(): number {
-    return this.#timers.size + this.#lanes.parkedCount + this.#owed
+    return this.#retries.size + this.#lanes.parkedCount + this.#owed
   }
 
   get #parkedMax(): number {
@@ -116,12 +133,11 @@ export class Outlet {
     const { offset } = record
     if (track.deliveries.has(offset)) return
     const { definition } = this.#webhook
-    const lane = laneOf(definition, track, record)
-    const delivery: Delivery = { track, offset, attempts: 0, dueMs: 0, waitsUntilMs: 0, lane, record: null }
+    const delivery = newDelivery(track, offset, laneOf(definition, track, record))
     if (this.#ports.records.hasRoomFor(record)) this.#ports.records.hold(delivery, record)
     track.add(delivery)
     this.#place(delivery)
-    this.#giveUpLanes()
+    this.#makeRoom()
     this.pump()
   }
 
@@ -131,6 +147,7 @@ export class Outlet {
     for (const delivery of deliveries) track.add(delivery, true)
     if (this.#webhook.definition.ordering === 'key') void this.#restoreKeyed(track, deliveries)
     else for (const delivery of deliveries) this.#placeRestored(delivery)
+    this.#makeRoom()
     this.pump()
   }
 
@@ -146,6 +163,7 @@ export class Outlet {
         if (lane === undefined) this.#lose(delivery)
         else this.#place(Object.assign(delivery, { lane }))
       }
+    this.#makeRoom()
     this.pump()
   }
 
@@ -180,12 +198,7 @@ export class Outlet {
     const { records } = this.#ports
     for (const delivery of this.#ready) if (isForgotten(delivery)) records.free(delivery)
     this.#ready = this.#ready.filter((delivery) => !isForgotten(delivery))
-    for (const [delivery, timer] of this.#timers) {
-      if (!isForgotten(delivery)) continue
-      timer.cancel()
-      this.#timers.delete(delivery)
-      records.free(delivery)
-    }
+    for (const delivery of this.#retries.remove(isForgotten)) records.free(delivery)
     for (const delivery of this.#lanes.end(track)) records.free(delivery)
   }
 
@@ -193,29 +206,33 @@ export class Outlet {
     if (this.#lanes.enter(delivery)) this.#schedule(delivery)
   }
 
-  /** Has it sent when it is due. */
-  #schedule(delivery: Delivery): void {
+  /** Queues a delivery. If `isExpendable`, its retries may be shortened. A restored one has not been classified, so it qualifies. */
+  #schedule(delivery: Delivery, isExpendable = delivery.attempts >= ATTEMPTS_MIN): void {
     if (delivery.track.isGone) return
-    const { environment } = this.#ports
-    const delayMs = delivery.waitsUntilMs - environment.monotonicMs()
-    if (delayMs <= 0) {
-      this.#ready.push(delivery)
-      return
-    }
-    const due = (): void => {
-      this.#timers.delete(delivery)
-      // It has waited, and hundreds may be there that have not.
-      this.#ready.unshift(delivery)
-      this.pump()
-    }
-    this.#timers.set(delivery, environment.setTimer(delayMs, due))
+    if (isRetry(delivery)) this.#retries.add(delivery, isExpendable)
+    else this.#ready.push(delivery)
+  }
+
+  /**
+   * Chooses the next delivery, without removing it from its queue. Retries alternate with new records and use at most half of the
+   * concurrency, so records that keep failing or hanging cannot starve the others. A probe takes the newest untried record, which is
+   * the least likely to share a defect with those that failed.
+   */
+  #next(): Delivery | undefined {
+    const { concurrency, isProbing } = this.#receiver
+    const untried = this.#ready.at(isProbing ? -1 : 0)
+    const [retry] = this.#retries.due
+    if (retry === undefined || this.#retrying >= Math.max(1, Math.floor(concurrency / 2))) return untried
+    return untried !== undefined && (isProbing || this.#wasRetry) ? untried : retry
   }
 
   /** Sends what may be sent now. */
   pump(): void {
     const { notes, records, turns } = this.#ports
-    while (this.#ready.length > 0 && !this.#isClosed && this.#webhook.halt === null && !notes.isFull) {
-      const waitMs = this.#receiver.waitMs(this.#sending)
+    while (!this.#isClosed && this.#webhook.halt === null && !notes.isFull) {
+      const delivery = this.#next()
+      if (delivery === undefined) break
+      const waitMs = this.#receiver.waitMs(this.#sending, this.#retrying)
       if (waitMs > 0) {
         this.#wakeIn(waitMs)
         break
@@ -223,7 +240,9 @@ export class Outlet {
       // What was given up takes memory too, until its dead letter is noted.
       if (this.#sending + this.#owed > 0 && records.isTooMuch) break
       if (turns.mustWait(this)) break
-      const delivery = this.#ready.shift()!
+      if (isRetry(delivery)) this.#retries.shift()
+      else if (delivery === this.#ready[0]) this.#ready.shift()
+      else this.#ready.pop()
       if (delivery.record === null) void this.#load(delivery)
       else void this.#send(delivery, delivery.record)
     }
@@ -249,25 +268,39 @@ export class Outlet {
 
   /** Reads a record again. That takes the place of a request, but whether it may be sent is asked when it is there. */
   async #load(delivery: Delivery): Promise<void> {
-    this.#sending++
+    this.#countInFlight(delivery, 1)
     const reading = this.#ports.loader.load(delivery)
     this.#ahead.begin(this.#lanes.besides(delivery))
-    this.#ahead.begin(this.#ready)
+    this.#ahead.begin(isRetry(delivery) ? this.#retries.due : this.#ready)
     const record = await reading
-    this.#sending--
+    this.#countInFlight(delivery, -1)
     if (this.#isClosed) return
     if (!delivery.track.isGone)
       if (record === null) this.#lose(delivery)
       else {
         if (delivery.record === null) this.#ports.records.hold(delivery, record)
-        this.#ready.unshift(delivery)
+        this.#putBack(delivery)
       }
     this.pump()
   }
 
+  /** Returns a delivery to the place in its queue from which `#next` takes it. */
+  #putBack(delivery: Delivery): void {
+    if (isRetry(delivery)) this.#retries.putBack(delivery)
+    else if (this.#receiver.isProbing) this.#ready.push(delivery)
+    else this.#ready.unshift(delivery)
+  }
+
+  #countInFlight(delivery: Delivery, change: 1 | -1): void {
+    this.#sending += change
+    if (isRetry(delivery)) this.#retrying += change
+  }
+
   async #send(delivery: Delivery, record: SourceRecord): Promise<void> {
     const { environment, sender, pending } = this.#ports
-    this.#sending++
+    const wasRetry = isRetry(delivery)
+    this.#wasRetry = wasRetry
+    this.#countInFlight(delivery, 1)
     const begun = this.#receiver.begin()
     const atMs = environment.wallMs()
     const startMs = environment.monotonicMs()
@@ -285,21 +318,23 @@ export class Outlet {
       headers,
     }
     const outcome = await sender.send(this.#signer.requestOf(this.#webhook, message, atMs), pending)
-    this.#sending--
+    this.#countInFlight(delivery, -1)
+    const wasHastened = this.#retries.ended(delivery)
     if (this.#isClosed) return this.#ports.records.free(delivery)
     const durationMs = environment.monotonicMs() - startMs
     const attempt = { messageId, outcome, atMs, durationMs, number: delivery.attempts + 1 }
-    const { retry = {} } = this.#webhook.definition
     const retryAfter = 'fault' in outcome ? undefined : outcome.headers['retry-after']
     const askedMs = retryAfterMs(retryAfter, environment.wallMs())
     const verdict = 'fault' in outcome ? verdictOfFault(outcome.fault) : verdictOf(outcome.status, retryAfter)
-    const wantsLess = verdict === 'throttled' || verdict === 'gone'
-    const waitMs = wantsLess ? quietMs(retry, askedMs, environment.random()) : 0
-    const nextMs = verdict === 'throttled' ? environment.wallMs() + waitMs : null
+    const cause = verdict === 'failed' ? causeOf(outcome) : null
+    if (!wasRetry) delivery.failedAtSequence = this.#receiver.sequence
+    const isSingledOut = cause === 'record' || this.#receiver.hasDeliveredAfter(delivery.failedAtSequence)
     if (verdict === 'delivered') this.#delivered(delivery, attempt)
-    else if (verdict === 'failed') this.#failed(delivery, attempt, askedMs ?? 0)
-    else this.#putOff(delivery, { ...attempt, state: verdict, nextMs })
-    this.#receiver.answered(begun, verdict, waitMs)
+    else if (verdict === 'gone') this.#gone(delivery, attempt)
+    else if (verdict === 'throttled') this.#throttled(delivery, attempt, askedMs ?? 0, isSingledOut)
+    else this.#failed(delivery, attempt, askedMs ?? 0, isSingledOut && cause !== 'connection', wasHastened)
+    this.#receiver.answered(begun, { verdict, cause, isRetry: wasRetry, askedMs })
+    if (verdict !== 'delivered' || wasHastened) this.#makeRoom()
     this.pump()
   }
 
@@ -309,23 +344,46 @@ export class Outlet {
     this.#finish(delivery)
   }
 
-  /** The receiver wants it later, or never: it stays the next one. */
-  #putOff(delivery: Delivery, attempt: Attempt): void {
+  /** The record is sent again when the webhook is resumed. */
+  #gone(delivery: Delivery, attempt: Answered): void {
     this.#counts.failed++
-    this.#ports.notes.attempt(delivery, attempt)
+    this.#ports.notes.attempt(delivery, { ...attempt, state: 'gone', nextMs: null })
     if (delivery.track.isGone) this.#ports.records.free(delivery)
-    else this.#ready.unshift(delivery)
+    else this.#putBack(delivery)
   }
 
-  #failed(delivery: Delivery, attempt: Answered, askedMs: number): void {
+  /** Backs off without using an attempt. `Receiver` enforces `askedMs` for all records, until the webhook's URL changes. */
+  #throttled(delivery: Delivery, attempt: Answered, askedMs: number, isSingledOut: boolean): void {
+    const { environment, notes, records } = this.#ports
+    const { retry = {} } = this.#webhook.definition
+    this.#counts.failed++
+    if (++delivery.throttles > THROTTLES_MAX && isSingledOut) {
+      this.#deadLetter(delivery, attempt)
+      return
+    }
+    const delayMs = backoffMs(retry, delivery.throttles, THROTTLE_MS_MAX, environment.random())
+    delivery.waitsUntilMs = environment.monotonicMs() + delayMs
+    records.free(delivery)
+    const nextMs = environment.wallMs() + Math.max(delayMs, askedMs)
+    notes.attempt(delivery, { ...attempt, state: 'throttled', nextMs })
+    this.#schedule(delivery, false)
+  }
+
+  /** `isSingledOut`: the receiver rejected this record, or has accepted another one since this one first failed. */
+  #failed(
+    delivery: Delivery,
+    attempt: Answered,
+    askedMs: number,
+    isSingledOut: boolean,
+    wasHastened: boolean,
+  ): void {
     const { environment, notes, records } = this.#ports
     const { retry = {} } = this.#webhook.definition
     this.#counts.failed++
     delivery.attempts++
-    const pause = pauseMs(retry, delivery.attempts, environment.random())
+    const pause = wasHastened && isSingledOut ? null : pauseMs(retry, delivery.attempts, environment.random())
     if (pause === null) {
-      this.#owed++
-      void this.#bury(delivery, { ...attempt, state: 'dead', nextMs: null })
+      this.#deadLetter(delivery, attempt)
       return
     }
     const delayMs = Math.max(pause, askedMs)
@@ -334,20 +392,29 @@ export class Outlet {
     records.free(delivery)
     notes.attempt(delivery, { ...attempt, state: 'failed', nextMs: delivery.dueMs })
     delivery.track.change(delivery)
-    this.#schedule(delivery)
-    // So many may wait since before anything had failed, and nothing more is offered then.
-    this.#giveUpLanes()
+    this.#schedule(delivery, isSingledOut && askedMs === 0 && delivery.attempts >= ATTEMPTS_MIN)
   }
 
-  /** Where there are too many parked, and it is to be so, gives up the lane in which most wait for one that has failed, and that one too. */
-  #giveUpLanes(): void {
+  #deadLetter(delivery: Delivery, attempt: Answered): void {
+    this.#owed++
+    void this.#bury(delivery, { ...attempt, state: 'dead', nextMs: null })
+  }
+
+  /** Applies `when_parked_full`. */
+  #makeRoom(): void {
     // What was given up before makes room as soon as that is noted.
-    const isWanted = this.#webhook.definition.when_parked_full === 'dead_letter'
-    if (!isWanted || this.#parkedCount - this.#owed < this.#parkedMax) return
-    const lane = this.#lanes.takeLongest((first) => this.#timers.has(first))
+    const excess = this.#parkedCount - this.#owed - this.#parkedMax + 1
+    const { when_parked_full: policy = 'shorten_retries' } = this.#webhook.definition
+    if (excess <= 0 || policy === 'wait' || this.#isClosed) return
+    if (policy === 'shorten_retries') this.#retries.hasten(excess)
+    else this.#giveUpLane()
+  }
+
+  /** Dead-letters the longest lane that waits behind a failed record, including that record. */
+  #giveUpLane(): void {
+    const lane = this.#lanes.takeLongest((first) => first.attempts > 0 && this.#retries.isWaiting(first))
     if (lane.length === 0) return
-    this.#timers.get(lane[0]!)!.cancel()
-    this.#timers.delete(lane[0]!)
+    this.#retries.cancel(lane[0]!)
     this.#owed += lane.length
     void this.#giveUp(lane)
   }
@@ -394,6 +461,7 @@ export class Outlet {
   }
 
   #finish(delivery: Delivery): void {
+    this.#retries.ended(delivery)
     this.#ports.records.free(delivery)
     delivery.track.finish(delivery)
     this.#ports.notes.changed(delivery.track)

@@ -15,8 +15,10 @@ function pauses(settings: RetrySettings, random = 0.5): (number | null)[] {
 }
 
 describe('retries of deliveries', () => {
-  it('come after 1, 2, 4, 8 and 16 seconds, or as settings say', () => {
-    expect(pauses({})).toEqual([1_000, 2_000, 4_000, 8_000, 16_000, null])
+  it('come after 1, 2, 4, 8 and 16 seconds and continue for about a day, or as settings say', () => {
+    expect(pauses({}).slice(0, 6)).toEqual([1_000, 2_000, 4_000, 8_000, 16_000, 60_000])
+    expect(Math.round(pauses({}).reduce<number>((sum, ms) => sum + (ms ?? 0), 0) / 3_600_000)).toBe(28)
+    expect(pauses({ profile: 'short' })).toEqual([1_000, 2_000, 4_000, 8_000, 16_000, null])
     expect(pauses({ profile: 'long' })).toHaveLength(8)
     expect(pauses({ profile: 'long', schedule_ms: [5, 0] })).toEqual([5, 0, null])
     expect(pauses({ schedule_ms: [] })).toEqual([null])

@@ -1,13 +1,20 @@
-import type { SendFault } from '../../../base/http-sender.ts'
+import type { SendFault, SentAnswer } from '../../../base/http-sender.ts'
 
 const SECOND_MS = 1_000
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
 const DAY_MS = 24 * HOUR_MS
 
-/** The pauses of each profile: half a minute for what is soon over, or more than a day for receivers that people have to mend. */
+const QUICK_RETRIES = [1, 2, 4, 8, 16].map((seconds) => seconds * SECOND_MS)
+const SLOW_RETRIES = [1, 5, 30, 120, 300, 600, 600].map((minutes) => minutes * MINUTE_MS)
+
+/** A record gets this many attempts before its retries can be shortened to make room for other records. */
+export const ATTEMPTS_MIN = QUICK_RETRIES.length + 1
+
+/** The retry delays of each profile. `short` lasts 31 s, and the others about 28 hours. `long` is the schedule of Svix. */
 const PROFILES = {
-  short: [1, 2, 4, 8, 16].map((seconds) => seconds * SECOND_MS),
+  standard: [...QUICK_RETRIES, ...SLOW_RETRIES],
+  short: QUICK_RETRIES,
   long: [5 * SECOND_MS, 5 * MINUTE_MS, 30 * MINUTE_MS, 2 * HOUR_MS, 5 * HOUR_MS, 10 * HOUR_MS, 10 * HOUR_MS],
 } as const satisfies Readonly<Record<string, readonly number[]>>
 
@@ -17,7 +24,7 @@ export const RETRY_PROFILES = Object.keys(PROFILES) as (keyof typeof PROFILES)[]
 export interface RetrySettings {
   /** The pause after each attempt but the last. Counts before `profile`. */
   readonly schedule_ms?: readonly number[]
-  /** `short` if not said. */
+  /** Default: `standard`. */
   readonly profile?: keyof typeof PROFILES
   /** The share of a pause by which chance makes it shorter or longer; 0.2 if not said. */
   readonly jitter?: number
@@ -25,17 +32,19 @@ export interface RetrySettings {
 
 /** The pause after the attempt with this number, from 1; null: it was the last. `random` is in [0, 1). */
 export function pauseMs(settings: RetrySettings, attempts: number, random: number): number | null {
-  const { profile = 'short', schedule_ms: schedule = PROFILES[profile], jitter = 0.2 } = settings
+  const { profile = 'standard', schedule_ms: schedule = PROFILES[profile], jitter = 0.2 } = settings
   const pause = schedule[attempts - 1]
   return pause === undefined ? null : Math.round(pause * (1 + jitter * (2 * random - 1)))
 }
 
-/** The least time that a receiver gets which wants fewer requests, whatever it says. */
-const QUIET_MS_MIN = 1_000
-
-/** The time for which nothing is sent to a receiver that wants fewer requests; `askedMs`: that for which it has asked, if for any. */
-export function quietMs(settings: RetrySettings, askedMs: number | null, random: number): number {
-  return Math.max(QUIET_MS_MIN, askedMs ?? pauseMs(settings, 1, random) ?? 0)
+/** The backoff after the `count`th consecutive 429 response: 1 s, doubling up to `delayMsMax`. Jitter only lengthens it. */
+export function backoffMs(
+  { jitter = 0.2 }: RetrySettings,
+  count: number,
+  delayMsMax: number,
+  random: number,
+): number {
+  return Math.round(Math.min(delayMsMax, SECOND_MS * 2 ** (count - 1)) * (1 + jitter * random))
 }
 
 /** The longest time that a receiver may ask to wait. */
@@ -101,4 +110,27 @@ export function verdictOf(status: number, retryAfter?: string): Verdict {
 /** The verdict where there is no answer. What this broker could not send counts against nobody. */
 export function verdictOfFault(fault: SendFault): Verdict {
   return fault === 'overloaded' ? 'throttled' : 'failed'
+}
+
+/**
+ * The probable cause of a failed request:
+ *
+ * - `record`: the receiver works and rejected this record.
+ * - `unknown`: one record or the whole receiver can cause this status.
+ * - `overload`: the request timed out or was dropped. This is usually the receiver, but one record can cause it.
+ * - `connection`: the record was never sent, so it cannot be the cause.
+ */
+export type FailureCause = 'record' | 'unknown' | 'overload' | 'connection'
+
+const FAULTS_AFTER_SENDING = new Set<SendFault>(['timeout', 'connection_reset', 'network_error'])
+const OVERLOAD_STATUSES = new Set([408, 502, 503, 504])
+/** A wrong secret or URL causes these client errors for every record. */
+const AMBIGUOUS_STATUSES = new Set([401, 403, 404, 405])
+
+/** Classifies an outcome whose verdict is `failed`. */
+export function causeOf(outcome: SentAnswer | { readonly fault: SendFault }): FailureCause {
+  if ('fault' in outcome) return FAULTS_AFTER_SENDING.has(outcome.fault) ? 'overload' : 'connection'
+  const { status } = outcome
+  if (OVERLOAD_STATUSES.has(status)) return 'overload'
+  return status >= 400 && status < 500 && !AMBIGUOUS_STATUSES.has(status) ? 'record' : 'unknown'
 }

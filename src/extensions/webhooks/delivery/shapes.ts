@@ -20,7 +20,7 @@ export const RETRY: JsonSchema = {
         type: 'string',
         enum: RETRY_PROFILES,
         description:
-          'A predefined retry schedule for failed webhook deliveries. `short` waits 1, 2, 4, 8 and 16 seconds. `long` waits 5 seconds, 5 minutes, 30 minutes, then 2, 5, 10 and 10 hours. Default: `short`.',
+          'A predefined retry schedule for failed webhook deliveries. `standard` waits 1, 2, 4, 8 and 16 seconds, 1, 5 and 30 minutes, then 2, 5, 10 and 10 hours. `short` stops after the first five retries. `long` waits 5 seconds, 5 minutes, 30 minutes, then 2, 5, 10 and 10 hours. Default: `standard`.',
       },
       jitter: {
         type: 'number',
@@ -46,7 +46,7 @@ export const BREAKER: JsonSchema = {
         minimum: 0.01,
         maximum: 1,
         description:
-          'The fraction of recent webhook requests that must fail to open the circuit breaker. Default: 0.5.',
+          'The fraction of recent webhook requests that must fail with a timeout, a connection error or status 408, 502, 503 or 504 to open the circuit breaker. Default: 0.5.',
       },
       window: {
         type: 'integer',
@@ -60,7 +60,7 @@ export const BREAKER: JsonSchema = {
         minimum: 1,
         maximum: 1_000,
         description:
-          'The minimum number of webhook requests before the circuit breaker can open. This many consecutive failures always open it. Capped at `window`, the number of recent requests it tracks. Default: 10.',
+          'The minimum number of webhook requests before the circuit breaker can open. It also opens when this many different records fail in a row, unless the receiver rejects them with a status such as 400 or 422. Capped at `window`, the number of recent requests it tracks. Default: 10.',
       },
       open_ms: {
         type: 'integer',

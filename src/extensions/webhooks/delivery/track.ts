@@ -11,6 +11,10 @@ export interface Delivery {
   readonly offset: number
   /** The attempts that count, and have failed. */
   attempts: number
+  /** The 429 responses since the last failover. They do not count as attempts. */
+  throttles: number
+  /** The receiver's request sequence number when this record first failed or was throttled; 0 if that was before a failover. */
+  failedAtSequence: number
   /** The time before which there is no other, as it is noted; ms since 1970. */
   dueMs: number
   /** The same by the clock that does not jump, by which it waits. */
@@ -19,6 +23,26 @@ export interface Delivery {
   lane: string | null
   /** null: it is to be read again before it is sent. */
   record: SourceRecord | null
+}
+
+/** Creates a delivery that has had no attempt. Its record is not in memory yet. */
+export function newDelivery(track: Track, offset: number, lane: string | null): Delivery {
+  return {
+    track,
+    offset,
+    attempts: 0,
+    throttles: 0,
+    failedAtSequence: 0,
+    dueMs: 0,
+    waitsUntilMs: 0,
+    lane,
+    record: null,
+  }
+}
+
+/** Returns whether the record has failed or been throttled before. */
+export function isRetry({ attempts, throttles }: Delivery): boolean {
+  return attempts + throttles > 0
 }
 
 /** The webhook that a track leads to, as it is offered records. */
@@ -55,7 +79,7 @@ export function openDeliveries(
     .map(([offset, { attempts, dueMs: notedMs }]) => {
       const dueMs = Math.min(notedMs, nowMs + (pauseMs(retry, attempts, 1) ?? 0))
       const waitsUntilMs = environment.monotonicMs() + dueMs - nowMs
-      return { track, offset, attempts, dueMs, waitsUntilMs, lane: null, record: null }
+      return { ...newDelivery(track, offset, null), attempts, dueMs, waitsUntilMs }
     })
 }
 

@@ -1,5 +1,6 @@
 import { parsedJson } from '../choice/parsed-json.ts'
 import { eventTypeOf } from './event-type.ts'
+import { isJson } from './json-syntax.ts'
 import { type Content, type Message, timeOf } from './message.ts'
 import { member, valueContent, withJsonData } from './plain-content.ts'
 import { declaredTypeOf, encodedForHeader, HEADER_BYTES_MAX, isText, likelyTypeOf } from './record-text.ts'
@@ -12,12 +13,13 @@ const JSON_TYPE = /^[^;]*[/+]json\s*(?:;|$)/i
 
 /**
  * A record as a CloudEvent in the binary mode of the HTTP binding: the attributes are headers, the value is the body. Two kinds of records go
- * as `structuredEvent` instead, which receivers know by its type: values that are no UTF-8, so that the body can always be read as text,
- * and records that hold a structured event.
+ * as `structuredEvent` instead, which receivers know by its type: records that hold a structured event, and values that signature
+ * libraries cannot read. Those are all values but JSON, or only values that are not UTF-8 if `isJsonOnly` is false.
  */
-export function binaryEvent(message: Message): Content {
+export function binaryEvent(message: Message, isJsonOnly: boolean): Content {
   const { value } = message
-  if (isStructured(message) || (value !== null && !isText(value))) return structuredEvent(message)
+  const isReadable = isJsonOnly ? value !== null && isJson(value) : value === null || isText(value)
+  if (isStructured(message) || !isReadable) return structuredEvent(message)
   const { headers, body } = valueContent(message)
   const own: Record<string, string> = { ...headers }
   for (const [name, text] of Object.entries(attributesOf(message))) own[`ce-${name}`] = encodedForHeader(text)
@@ -48,7 +50,9 @@ export function structuredEvent(message: Message): Content {
 }
 
 function isStructured({ headers, value }: Message): boolean {
-  return value !== null && declaredTypeOf(headers)?.startsWith('application/cloudevents') === true
+  return (
+    value !== null && declaredTypeOf(headers)?.startsWith('application/cloudevents') === true && isJson(value)
+  )
 }
 
 /**

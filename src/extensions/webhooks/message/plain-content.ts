@@ -1,9 +1,12 @@
 import { parsedJson } from '../choice/parsed-json.ts'
 import { eventTypeOf } from './event-type.ts'
+import { isJson } from './json-syntax.ts'
 import { type Content, type Message, timeOf } from './message.ts'
 import { declaredTypeOf, isText, likelyTypeOf } from './record-text.ts'
 
 const EMPTY = Buffer.alloc(0)
+/** Larger text is embedded as base64, because JSON escapes can make it six times as long. */
+const TEXT_BYTES_MAX = 2 * 1024 * 1024
 
 /**
  * The value of a record as the body, byte by byte; a record without one has an empty body. Its type is that of the record's header
@@ -25,6 +28,15 @@ export function textContent(message: Message): Content {
   return { headers, body: Buffer.from(value.toString('base64')) }
 }
 
+/** The value if it is JSON. Otherwise the envelope, marked with `webhook-encoding: envelope`. */
+export function jsonContent(message: Message): Content {
+  const { value } = message
+  if (value !== null && isJson(value))
+    return { headers: { 'content-type': declaredTypeOf(message.headers) ?? 'application/json' }, body: value }
+  const { headers, body } = envelopeContent(message)
+  return { headers: { ...headers, 'webhook-encoding': 'envelope' }, body }
+}
+
 /**
  * A JSON object around the value, as Standard Webhooks advises: `type` (of the event; without one, the topic), `timestamp` (of the record;
  * null: it has none), `key`, and `data`. JSON of up to 1 MiB is in `data` digit by digit as it was written, other text as a string, null for a record
@@ -44,7 +56,8 @@ export function envelopeContent(message: Message): Content {
 
 /** A member of an object that has bytes as its value, under the name that says how they are written. */
 export function member(name: string, bytes: Buffer | null): Readonly<Record<string, string | null>> {
-  if (bytes === null || isText(bytes)) return { [name]: bytes?.toString() ?? null }
+  if (bytes === null || (bytes.length <= TEXT_BYTES_MAX && isText(bytes)))
+    return { [name]: bytes?.toString() ?? null }
   return { [`${name}_base64`]: bytes.toString('base64') }
 }
 

@@ -51,7 +51,7 @@ export function encodedForHeader(value: string | Buffer): string {
   return bytes.toString('latin1').replace(/[^\x21\x23\x24\x26-\x7e]/g, escaped)
 }
 
-/** Whether a byte is a blank of JSON. */
-function isBlank(byte: number): boolean {
+/** Returns whether a byte is JSON whitespace. */
+export function isBlank(byte: number): boolean {
   return byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09
 }

@@ -43,7 +43,15 @@ describe('the official library', () => {
   beforeAll(() => void vi.useFakeTimers({ now: NOW_MS, toFake: ['Date'] }))
   afterAll(() => void vi.useRealTimers())
 
-  const values = ['{"id":17,"name":"Jörg"}', 'no JSON', '', null, Buffer.from('fffe0080', 'hex')]
+  const values = [
+    '{"id":17,"name":"Jörg"}',
+    'no JSON',
+    '{oops}',
+    '\ufeff{}',
+    '',
+    null,
+    Buffer.from('fffe0080', 'hex'),
+  ]
   const forms: readonly MessageSettings[] = [
     ...SIGNED_MODES.map((mode) => ({ mode })),
     { body: 'envelope' },
@@ -53,11 +61,13 @@ describe('the official library', () => {
   it.each(forms)('believes what is sent, by each secret of a rotation: %o', (settings) => {
     for (const value of values) {
       const { headers, text, body } = requested(settings, record(value))
+      // Stripe's library also throws on an empty body.
+      expect(() => JSON.parse(text)).not.toThrow()
       for (const received of [text, body]) {
         for (const secret of [OLD, NEW])
-          expect(() => new Webhook(secret).verify(received, headers, { jsonParse: false })).not.toThrow()
+          expect(() => new Webhook(secret).verify(received, headers)).not.toThrow()
         const byKey = new WebhookAsymmetric('billing', [PAIR.publicKey])
-        expect(() => byKey.verify(received, headers, { jsonParse: false })).not.toThrow()
+        expect(() => byKey.verify(received, headers)).not.toThrow()
       }
       expect(() => new Webhook(newSecret(Buffer.alloc(32))).verify(text, headers)).toThrow('No matching')
     }
@@ -87,20 +97,47 @@ describe('a request', () => {
     ['<a/>', { 'content-type': 'application/xml' }, 'application/xml'],
     ['x', { 'content-type': 'bad\r\nheader: 1' }, 'text/plain; charset=utf-8'],
   ])('has the type of the value %j', (value, headers, type) => {
-    expect(requested({}, record(value, headers)).headers['content-type']).toBe(type)
+    expect(requested({ body: 'as_is' }, record(value, headers)).headers['content-type']).toBe(type)
   })
 
   it('has bytes that are no text as base64, and says so; raw they go as they are', () => {
     const bytes = Buffer.from('fffe0080', 'hex')
-    const { headers, text } = requested({}, record(bytes))
+    const { headers, text } = requested({ body: 'as_is' }, record(bytes))
     expect([text, headers['webhook-encoding']]).toEqual(['//4AgA==', 'base64'])
     const raw = requested({ mode: 'raw' }, record(bytes))
     expect(raw.body).toEqual(bytes)
     expect(raw.headers).toEqual({ 'user-agent': 'Millrace', 'content-type': 'application/octet-stream' })
   })
 
-  it('is empty for a tombstone, and names the key that was deleted', () => {
-    const { headers, text } = requested({}, record(null))
+  it.each([
+    [null, { data: null }],
+    ['<a/>', { data: '<a/>' }],
+    [Buffer.from('fffe0080', 'hex'), { data_base64: '//4AgA==' }],
+  ])('wraps the value %j, which is not JSON, in an envelope', (value, data) => {
+    const { headers, text } = requested({}, record(value, { 'content-type': 'application/xml' }))
+    expect(JSON.parse(text)).toMatchObject({ key: 'order 17', ...data })
+    expect(headers).toMatchObject({ 'content-type': 'application/json', 'webhook-encoding': 'envelope' })
+    expect(headers['webhook-tombstone']).toBe(value === null ? 'true' : undefined)
+  })
+
+  it('sends JSON of any size unchanged', () => {
+    for (const value of ['17', `[${'1,'.repeat(600_000)}1]`]) {
+      const { headers, text } = requested({}, record(value))
+      expect([text === value, headers['content-type']]).toEqual([true, 'application/json'])
+    }
+  })
+
+  it.each(MODES)('forwards a valid trace context in mode %s', (mode) => {
+    const context = { traceparent: `00-${'a1'.repeat(16)}-${'b2'.repeat(8)}-01`, tracestate: 'one=1, two=2' }
+    const sent = (own: object) => requested({ mode }, record('{}', { ...context, ...own })).headers
+    expect(sent({})).toMatchObject(context)
+    expect(sent({ tracestate: 'a\r\nb: c' })).not.toHaveProperty('tracestate')
+    for (const traceparent of ['x', `${context.traceparent}-x`, `00-${'0'.repeat(32)}-${'b2'.repeat(8)}-01`])
+      expect(Object.keys(sent({ traceparent })).filter((name) => name.startsWith('trace'))).toEqual([])
+  })
+
+  it('is empty for a tombstone if the body is as_is, and names the key that was deleted', () => {
+    const { headers, text } = requested({ body: 'as_is' }, record(null))
     expect(text).toBe('')
     expect(headers).toMatchObject({ 'webhook-tombstone': 'true', 'webhook-key': 'order%2017' })
     expect(headers['content-type']).toBeUndefined()
@@ -185,6 +222,10 @@ describe('an envelope', () => {
   it('has as a text what is too deep or too large to be looked into', () => {
     for (const value of [`${'['.repeat(2_000)}${']'.repeat(2_000)}`, `[${'1,'.repeat(600_000)}1]`])
       expect(enveloped(record(value))).toMatchObject({ data: value })
+  })
+
+  it('has base64 of text above 2 MiB', () => {
+    expect(enveloped(record(Buffer.alloc(2 * 1024 * 1024 + 1)))).toHaveProperty('data_base64')
   })
 
   it('has base64 of what is no text, and no time where the record has none', () => {

@@ -1,7 +1,7 @@
 import { binaryEvent, structuredEvent } from './cloud-event.ts'
 import { eventTypeOf } from './event-type.ts'
 import type { Content, Message } from './message.ts'
-import { envelopeContent, textContent, valueContent } from './plain-content.ts'
+import { envelopeContent, jsonContent, textContent, valueContent } from './plain-content.ts'
 import { encodedForHeader, HEADER_BYTES_MAX, headerText } from './record-text.ts'
 import type { MessageSettings } from './settings.ts'
 import { githubSignature, standardSignatures, stripeSignature } from './signatures.ts'
@@ -18,11 +18,11 @@ interface WebhookRequest {
  * - `webhook-id`, which is the same on each attempt, `webhook-timestamp`, the time of this one, and `webhook-signature`, for each secret;
  * - `webhook-key`: the key of the record, percent-encoded, up to 1 KiB;
  * - `webhook-event-type`, where a header of the record says it: else it is in the body, if anywhere;
- * - `webhook-encoding: base64`, where the body is no text and was written so;
+ * - `webhook-encoding`: `envelope` if the value is not JSON and was wrapped, or `base64` if it is not text and `body` is `as_is`;
  * - `webhook-tombstone: true`, where the record has no value, which in most topics means that its key was deleted: the body is empty, or
  *   an envelope with `data` null.
  *
- * Mode `raw` has none of these: bytes go as they are, signed by nobody. GitHub's header has room for one signature only, so that it is by
+ * All modes forward the record's W3C trace context. Mode `raw` has none of these: bytes go as they are, signed by nobody. GitHub's header has room for one signature only, so that it is by
  * the first secret, which is to be the newest: a receiver that does not know it yet refuses the
  * record, and is sent it again.
  *
@@ -41,6 +41,7 @@ export function requestOf(
   const headers: Record<string, string> = { 'user-agent': 'Millrace', ...described }
   if (settings.headers !== undefined)
     for (const name of Object.keys(settings.headers)) headers[name.toLowerCase()] = settings.headers[name]!
+  forwardTraceContext(message, headers)
   if (mode === 'raw') return { headers, body }
   const { id } = message
   const atSeconds = Math.floor(atMs / 1000)
@@ -66,11 +67,27 @@ function sharedSecrets(secrets: readonly string[]): readonly string[] {
   return secrets.filter((secret) => !secret.startsWith('whsk_'))
 }
 
-function contentOf({ mode, body }: MessageSettings, message: Message): Content {
-  if (mode === 'cloudevents_binary') return binaryEvent(message)
+function contentOf(settings: MessageSettings, message: Message): Content {
+  const { mode, body = mode === 'raw' ? 'as_is' : 'json' } = settings
+  if (mode === 'cloudevents_binary') return binaryEvent(message, body === 'json')
   if (mode === 'cloudevents_structured') return structuredEvent(message)
   if (body === 'envelope') return envelopeContent(message)
+  if (body === 'json') return jsonContent(message)
   return mode === 'raw' ? valueContent(message) : textContent(message)
+}
+
+/** W3C Trace Context, 3.2. Versions after 00 may append fields. */
+const TRACEPARENT =
+  /^(?!ff|00.{53}.)[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}(?:-[\x21-\x7e]{1,200})?$/
+const TRACESTATE = /^[\x21-\x7e][\t\x20-\x7e]{0,1023}$/
+
+/** Copies a valid `traceparent` record header, and with it `tracestate`, to the request. */
+function forwardTraceContext({ headers: own }: Message, headers: Record<string, string>): void {
+  const parent = headerText(own, 'traceparent')
+  if (parent === null || !TRACEPARENT.test(parent)) return
+  headers['traceparent'] = parent
+  const state = headerText(own, 'tracestate')?.trim()
+  if (state !== undefined && TRACESTATE.test(state)) headers['tracestate'] = state
 }
 
 /** Adds what the body does not say of a record. */

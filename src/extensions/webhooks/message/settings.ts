@@ -13,12 +13,18 @@ export const MODES = [
 
 export type Mode = (typeof MODES)[number]
 
+/**
+ * The forms of a request body. `as_is` is the record value, and `envelope` is a JSON object around it. `json` is the value if that is
+ * JSON and the envelope otherwise: the Svix, Standard Webhooks and Stripe libraries parse the body when they verify it.
+ */
+export const BODIES = ['json', 'as_is', 'envelope'] as const
+
 /** The settings of a webhook that say what its requests look like, as clients give them. */
 export interface MessageSettings {
   /** `standard` if not said. */
   readonly mode?: Mode
-  /** `as_is` if not said: the value of the record is the body. `envelope`: a JSON object around it. */
-  readonly body?: 'as_is' | 'envelope'
+  /** Default: `json`, or `as_is` in mode `raw`. */
+  readonly body?: (typeof BODIES)[number]
   /** Further headers of each request. */
   readonly headers?: Readonly<Record<string, string>>
 }
