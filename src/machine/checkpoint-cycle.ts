@@ -25,7 +25,7 @@ const PAUSE_BYTES = 8 * 1024
  * times as long as its state.
  */
 export class CheckpointCycle<Event> {
-  readonly #state: () => Iterator<Event | null, void>
+  readonly #state: (startOffset: number) => Iterator<Event | null, void>
   readonly #onFault: (error: unknown) => void
   readonly #sizes: CheckpointSizes
   /** The state could not be said: the log of this instance does not begin anew. */
@@ -42,7 +42,7 @@ export class CheckpointCycle<Event> {
 
   /** `state` begins to say every key, each as it is when it is asked for, null being a pause. `onFault` is called once, when that throws. */
   constructor(
-    state: () => Iterator<Event | null, void>,
+    state: (startOffset: number) => Iterator<Event | null, void>,
     onFault: (error: unknown) => void,
     sizes: CheckpointSizes = SIZES,
   ) {
@@ -68,7 +68,7 @@ export class CheckpointCycle<Event> {
     let end = endOffset
     try {
       if (this.#events === null) {
-        this.#events = this.#state()
+        this.#events = this.#state(endOffset)
         this.#startOffset = endOffset
         this.#saidBytes = 0
       }

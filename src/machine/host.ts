@@ -29,6 +29,7 @@ interface MachineHostOptions<Command, Event, Reply, Effect, Hosted> {
     leaderEpoch: number,
     runtime: InstanceRuntime<Command, Reply>,
     partition: number,
+    log: MachineLog,
   ): MachineInstance<Hosted, Effect>
 }
 
@@ -70,7 +71,7 @@ export class MachineHost<
       overloads: this.overloads,
       log,
       logFields: { partition },
-      begin: (runtime) => begin(log.leaderEpoch, runtime, partition),
+      begin: (runtime) => begin(log.leaderEpoch, runtime, partition, log),
     })
     this.#leaderships.set(partition, leadership)
     try {
@@ -105,6 +106,13 @@ export class MachineHost<
   /** The refusal of each partition that is led here; null: it serves. */
   *refusals(): Iterable<Refusal | null> {
     for (const { refusal } of this.#leaderships.values()) yield refusal
+  }
+
+  /** The partitions led here that do not serve because their log is truncated. */
+  truncatedLogs(): readonly { readonly partition: number; readonly log: MachineLog }[] {
+    return [...this.#leaderships]
+      .filter(([, { refusal }]) => refusal === 'truncated')
+      .map(([partition, { log }]) => ({ partition, log }))
   }
 
   /** Waits for the topic to be there, but not longer than a second, or as long as is said. */

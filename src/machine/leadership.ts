@@ -80,6 +80,10 @@ export class Leadership<
     return this.#machine
   }
 
+  get log(): MachineLog {
+    return this.#options.log
+  }
+
   /** The refusal of all commands; null: they are decided. */
   get refusal(): Refusal | null {
     return this.#runtime === null ? 'loading' : this.#runtime.refusal

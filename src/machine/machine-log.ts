@@ -10,6 +10,17 @@ export class LogLeftError extends Error {
   override readonly name = 'LogLeftError'
 }
 
+/** The start of a log was deleted, and no checkpoint replaces it. The machine does not serve from what remains. */
+export class TruncatedLogError extends Error {
+  override readonly name = 'TruncatedLogError'
+
+  constructor(startOffset: number) {
+    super(
+      `the log is truncated: records before offset ${startOffset} are missing and no checkpoint replaces them; run 'millrace cluster health' for how to recover`,
+    )
+  }
+}
+
 /**
  * The log of a machine, as its runtime sees one partition that is led here. One object for one leadership: when that
  * is lost `refusal()` says 'not-leader' for good, and a later leadership comes with another object.
@@ -17,6 +28,8 @@ export class LogLeftError extends Error {
 export interface MachineLog {
   /** The epoch of this leadership. */
   readonly leaderEpoch: number
+  /** The offset of the first record that has not been deleted. */
+  readonly startOffset: number
   /** Offset that the next record gets. */
   readonly endOffset: number
   /** The high watermark: everything below is committed, no failure of a minority takes it back. */

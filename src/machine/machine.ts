@@ -67,7 +67,7 @@ export interface EventCodec<Event> {
   decode(key: Buffer | null, value: Buffer | null, headers?: readonly RecordHeader[]): Event | null
 }
 
-/** The reasons why the runtime did not take a command, or dropped it: nothing it asked for has happened, or it may have. */
-export type Refusal = 'loading' | 'not-leader' | 'unavailable' | 'overloaded'
+/** The reasons why the runtime did not take a command, or dropped it: nothing it asked for has happened, or it may have. See TruncatedLogError for 'truncated'. */
+export type Refusal = 'loading' | 'not-leader' | 'unavailable' | 'overloaded' | 'truncated'
 
 export const NO_DECISION: Decision<never, never, never> = { events: [], replies: [], timers: [] }

@@ -12,7 +12,7 @@ import {
   visitBatch,
 } from './event-batches.ts'
 import type { Decision, EventCodec, Machine, Now, Refusal } from './machine.ts'
-import { LogLeftError, type MachineLog } from './machine-log.ts'
+import { LogLeftError, type MachineLog, TruncatedLogError } from './machine-log.ts'
 import { MachineTimers } from './machine-timers.ts'
 import { nowOf } from './now.ts'
 import { UntilCommitted } from './until-committed.ts'
@@ -61,8 +61,11 @@ export interface HostedMachine<Command, Event, Reply, Effect = never, Query = ne
    * (see StateMap.entriesOfNow). Where there is this method, the log begins anew from time to time, and `apply` is to bear it:
    * an event changes a key by what the event says and that key's old value only, and where the key is not there, what would
    * only change it does nothing. null: nothing to say for a while, others may go on. Not for logs in which transactions write.
+   * `startOffset` is the offset of the checkpoint's first event.
    */
-  checkpoint?(): Iterator<Event | null, void>
+  checkpoint?(startOffset?: number): Iterator<Event | null, void>
+  /** Called after a replay from `startOffset`. Returns false if state from before that offset is missing. */
+  isComplete?(startOffset: number): boolean
   readonly checkpointSizes?: CheckpointSizes
   /** An event that a producer's open transaction has written, and the end of one: for logs in which transactions write. */
   applyInTransaction?(event: Event, producerId: number): void
@@ -163,7 +166,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
       machine.checkpoint === undefined
         ? null
         : new CheckpointCycle(
-            () => machine.checkpoint!(),
+            (startOffset) => machine.checkpoint!(startOffset),
             (error) =>
               options.logger.error('failed to checkpoint coordinator or service state', faultFields(error)),
             machine.checkpointSizes,
@@ -201,7 +204,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
 
   /**
    * Replays the log, then serves. Rejects where the log can't be read: the instance is then dropped.
-   * @throws ReplayFault when the machine can't bear what is there
+   * @throws ReplayFault when the machine can't bear what is there; TruncatedLogError
    */
   async start(): Promise<void> {
     let byteLength = 0
@@ -211,8 +214,11 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
         byteLength += batch.length
         this.#replay(batch)
       })
+      const { startOffset } = this.#log
+      if (!this.#isClosed && this.#machine.isComplete?.(startOffset) === false)
+        throw new TruncatedLogError(startOffset)
     } catch (error) {
-      this.#drop('unavailable')
+      this.#drop(error instanceof TruncatedLogError ? 'truncated' : 'unavailable')
       throw error
     }
     if (this.#isClosed) return

@@ -76,7 +76,7 @@ export class LedLog implements MachineLog {
   highWatermark: number
   endOffset: number
   readonly #partition: MachinePartition
-  #startOffset: number
+  startOffset: number
   #refusal: Refusal | null = null
   #isFailing = false
   #callback: () => void = () => {}
@@ -84,7 +84,7 @@ export class LedLog implements MachineLog {
   constructor(partition: MachinePartition, tail: readonly Buffer[]) {
     this.#partition = partition
     this.batches = [...partition.committed, ...tail]
-    this.#startOffset = partition.startOffset
+    this.startOffset = partition.startOffset
     this.highWatermark = partition.committedEnd
     const last = this.batches.at(-1)
     this.endOffset = last === undefined ? 0 : batchNextOffset(last, 0)
@@ -133,7 +133,7 @@ export class LedLog implements MachineLog {
   }
 
   advanceStart(offset: number): void {
-    this.#startOffset = offset
+    this.startOffset = offset
     if (!this.#isLeader) return
     this.#partition.startOffset = offset
     this.#partition.observer.startMoved(this.#partition.index)
@@ -147,7 +147,7 @@ export class LedLog implements MachineLog {
   async replay(each: (batch: Buffer) => void): Promise<void> {
     if (this.#partition.chance.is(0.3)) await this.#partition.network.call(async () => null, null)
     for (const batch of this.batches) {
-      if (batchNextOffset(batch, 0) <= this.#startOffset) continue
+      if (batchNextOffset(batch, 0) <= this.startOffset) continue
       const lent = Buffer.from(batch)
       each(lent)
       lent.fill(0)

@@ -3,6 +3,7 @@ import type { Logger } from '../../base/logger.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../base/replica-id.ts'
 import { Turn } from '../../base/turn.ts'
 import { uuidFromString } from '../../base/uuid.ts'
+import { effectiveOverrides } from '../../broker/metadata/internal-configs.ts'
 import { METADATA_TOPIC, TRANSACTION_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { MetadataState } from '../../broker/metadata/metadata-image.ts'
 import { BrokerOptions } from '../../broker/options/broker-options.ts'
@@ -152,7 +153,7 @@ function logConfigs(state: MetadataState): (topic: string) => LogConfig {
   return (topic) => {
     const known = configs.get(topic)
     if (known !== undefined) return known
-    const overrides = state.topics.get(topic)?.configs ?? new Map<string, string>()
+    const overrides = effectiveOverrides(topic, state.topics.get(topic)?.configs ?? new Map(), options)
     const config = logConfigOf(topicConfigOf(overrides, options, state.dynamicConfigs))
     // Nobody waits for single writes: all of them are synced before the end.
     configs.set(topic, { ...config, durability: 'cached', preallocates: false })

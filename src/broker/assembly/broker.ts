@@ -357,6 +357,7 @@ async function compose(
   }
   const systems = await openSystems(settings, services, secretsKey.keyring)
   if (systems !== null) registry.forgetBefore = (partition, offset) => systems.forgetBefore(partition, offset)
+  if (systems !== null) health.serviceProblems = () => systems.truncated.problems()
   for (const { tokensOf } of settings.systems ?? []) if (tokensOf !== null) registry.tokensOf = tokensOf
   const dispatcher = createBrokerDispatcher(settings, { ...services, systems }, observation !== null)
   const { sockets, listeners } = await openPorts(settings, dispatcher, metadata, quotas, security)

@@ -5,7 +5,7 @@ import { ownRecord } from '../../machine/system/source-records.ts'
 import type { System } from '../../machine/system/system.ts'
 import type { SourceRecord } from '../../machine/system/system-machine.ts'
 import { type RecordCursor, readRecord } from '../../protocol/records.ts'
-import { copiesTopicShape, isInternalTopic } from '../metadata/internal-topics.ts'
+import { isInternalTopic, systemTopicShape } from '../metadata/internal-topics.ts'
 import { BROKER_DEFAULT } from '../metadata/metadata-command.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { sourceConfigOf } from '../options/topic-config.ts'
@@ -81,7 +81,7 @@ export class RecordsAgain {
         const nextMs = this.#madeNextMs.get(name) ?? 0
         if (this.#environment.monotonicMs() < nextMs || this.#metadata.image.topics.has(name)) return
         this.#madeNextMs.set(name, Number.POSITIVE_INFINITY)
-        const copies = name === sources?.copiesTopic ? copiesTopicShape(name, partitionCount) : undefined
+        const copies = name === sources?.copiesTopic ? systemTopicShape(name, partitionCount) : undefined
         const made = isInternalTopic(name)
           ? this.#metadata.ensureInternalTopic(name, copies).then((topic) => topic && 0)
           : this.#make(name)

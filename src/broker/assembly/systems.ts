@@ -31,12 +31,13 @@ import { SourcePages } from './source-pages.ts'
 import type { SourceLeaders } from './source-question.ts'
 import { SourceReaders, type SourceSurroundings } from './source-readers.ts'
 import { SourceRemovals } from './source-removals.ts'
+import { TruncatedServices } from './truncated-services.ts'
 
 /** The dependencies of hosted systems. */
 export interface SystemHosting extends SourceSurroundings, SourceLeaders {
+  readonly options: BrokerOptions
   readonly localTopics: LocalTopics
   readonly producerIds: ProducerIdBlocks
-  readonly options: BrokerOptions
   /** Closed with the systems. */
   readonly sender: HttpSender
   readonly keyring: Keyring
@@ -49,6 +50,7 @@ export class Systems {
   /** The hosted systems by name. */
   readonly hosts = new Map<string, OpenSystem>()
   readonly removals: SourceRemovals
+  readonly truncated: TruncatedServices
   readonly #readers: SourceReaders[] = []
   /** One for each service that has sources. */
   readonly #needed: NeededRecords[] = []
@@ -57,18 +59,23 @@ export class Systems {
   readonly #moments: MomentService
   readonly #sender: HttpSender
 
-  private constructor(moments: MomentService, sender: HttpSender, removals: SourceRemovals) {
+  private constructor(
+    moments: MomentService,
+    { sender, options, metadata }: SystemHosting,
+    removals: SourceRemovals,
+  ) {
     this.removals = removals
+    this.truncated = new TruncatedServices(this.hosts, options, metadata)
     this.#moments = moments
     this.#sender = sender
   }
 
   /** Resolves when the machines of all systems serve that have a topic, and their sources are read. */
   static async open(systems: readonly System[], hosting: SystemHosting): Promise<Systems> {
-    const { sender, environment, logger, momentFile } = hosting
+    const { environment, logger, momentFile } = hosting
     const blocks = new BlockFile({ ...momentFile, blockBytes: MOMENT_BLOCK_BYTES, logger })
     const removals = new SourceRemovals(hosting.metadata, environment)
-    const opened = new Systems(new MomentService({ environment, logger, blocks }), sender, removals)
+    const opened = new Systems(new MomentService({ environment, logger, blocks }), hosting, removals)
     const ends = new SourceEnds(hosting)
     const pages = new SourcePages(hosting)
     const lookups = new RecordsAgain(hosting)
@@ -115,6 +122,8 @@ export class Systems {
         follow: (source, offset) => pages.follow(source, offset),
       },
       isDeleted: (topicId) => metadata.barrier.isAbsent((image) => image.topicsById.get(topicId)),
+      isLossAccepted: (partition, startOffset) =>
+        this.truncated.isAccepted(system.name, partition, startOffset),
       agendas: this.#moments,
       lookups: lookups.of(system),
       tokensOf: (lock) => registry.tokensOf(lock),

@@ -18,11 +18,14 @@ import {
   defaultUnregisterBrokerResponse,
   defaultUpdateFeaturesResponse,
 } from '../../protocol/generated/index.ts'
+import { isProtectedTopic } from '../../protocol/protected-topics.ts'
+import { THROTTLE_CONFIG_NAMES } from '../options/topic-config.ts'
 import { alteredTargets, replacedTargets } from './config-targets.ts'
 import { type Checks, each, failed, inOrder, needsCluster, open, type Right } from './guards.ts'
 import { told } from './security-checks.ts'
 
 const TOPIC = 2
+const BROKER = 4
 const GROUP = 32
 
 /** From this version on there is a place for an error of all elections. */
@@ -47,6 +50,23 @@ function resourceOf({ resourceType, resourceName }: Configured): string {
   return resourceType === TOPIC || resourceType === GROUP ? resourceName : CLUSTER_NAME
 }
 
+/**
+ * Reassignment tools throttle every topic that they move, and a wildcard ACL does not cover protected topics. Their
+ * throttles are therefore authorized like the throttle rates, as configs of the cluster.
+ */
+function authorizedAs(
+  resource: Configured & { readonly configs: readonly { readonly name: string }[] },
+): Configured {
+  const { resourceType, resourceName, configs } = resource
+  const isThrottle =
+    resourceType === TOPIC &&
+    isProtectedTopic(resourceName) &&
+    configs.every(({ name }) => THROTTLE_CONFIG_NAMES.includes(name))
+  return isThrottle ? { resourceType: BROKER, resourceName } : resource
+}
+
+const alterRight = configRight('alter-configs')
+
 function refusedResource({ resourceType, resourceName }: Configured, errorCode: number) {
   return { ...told(errorCode), resourceType, resourceName }
 }
@@ -62,20 +82,14 @@ export const ADMIN_CHECKS = {
     defaultDescribeConfigsResponse,
   ),
   AlterConfigs: inOrder(
-    each(
-      ['resources', 'responses'],
-      configRight('alter-configs'),
-      resourceOf,
-      refusedResource,
-      defaultAlterConfigsResponse,
-    ),
+    each(['resources', 'responses'], alterRight, resourceOf, refusedResource, defaultAlterConfigsResponse),
     replacedTargets,
   ),
   IncrementalAlterConfigs: inOrder(
     each(
       ['resources', 'responses'],
-      configRight('alter-configs'),
-      resourceOf,
+      (resource) => alterRight(authorizedAs(resource)),
+      (resource) => resourceOf(authorizedAs(resource)),
       refusedResource,
       defaultIncrementalAlterConfigsResponse,
     ),

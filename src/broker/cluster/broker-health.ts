@@ -36,6 +36,8 @@ interface HealthParts {
  * loss of any one broker stops nothing that the replication factor promises. Runs only on request.
  */
 export class BrokerHealth {
+  /** Set once the built-in services are open. */
+  serviceProblems: () => readonly HealthProblem[] = () => []
   readonly #parts: HealthParts
   readonly #hanging: HangingTransactions
 
@@ -74,6 +76,7 @@ export class BrokerHealth {
         "hanging transactions that block read_committed consumers (see 'millrace transaction abort')",
         hanging.map(({ partition, firstOffset }) => `${nameOf(partition)} at offset ${firstOffset}`),
       ),
+      ...this.serviceProblems(),
       ...(clockProblem === null ? [] : [{ kind: 'clock', message: clockProblem }]),
       ...(keyProblem === null ? [] : [{ kind: 'secrets-key', message: keyProblem }]),
       ...(conflict === null ? [] : [{ kind: 'address-conflict', message: describeConflict(conflict) }]),

@@ -51,6 +51,7 @@ const REFUSAL_ERRORS: { readonly [Reason in Refusal]: ErrorName } = {
   'not-leader': 'NOT_COORDINATOR',
   unavailable: 'COORDINATOR_NOT_AVAILABLE',
   overloaded: 'COORDINATOR_NOT_AVAILABLE',
+  truncated: 'COORDINATOR_NOT_AVAILABLE',
 }
 
 /** The transaction coordinator, for the partitions of __transaction_state that this broker leads: one machine each. */

@@ -1,8 +1,6 @@
 import type { Uuid } from '../../base/uuid.ts'
 import { AUDIT_TOPIC } from '../../protocol/audit-topic.ts'
-import { RUNS_TOPIC } from '../../protocol/runs-topic.ts'
-import { WEBHOOK_ATTEMPTS_TOPIC } from '../../protocol/webhook-attempts-topic.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../protocol/webhook-calls.ts'
+import { HISTORY_TOPICS, isProtectedTopic, STATE_TOPIC_PREFIX } from '../../protocol/protected-topics.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { BROKER_DEFAULT } from './metadata-command.ts'
 
@@ -19,37 +17,26 @@ export const OFFSETS_TOPIC = '__consumer_offsets'
 
 export const TRANSACTION_TOPIC = '__transaction_state'
 
-/** The topics that clients are told are internal. */
-const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
+const KAFKA_INTERNAL_TOPICS: ReadonlySet<string> = new Set([
   OFFSETS_TOPIC,
   TRANSACTION_TOPIC,
   '__share_group_state',
-  RUNS_TOPIC,
-  WEBHOOK_ATTEMPTS_TOPIC,
-  WEBHOOK_CALLS_TOPIC,
-  AUDIT_TOPIC,
 ])
-
-/** Begins the names of the topics in which systems on the log keep their state. */
-const SYSTEM_PREFIX = '__millrace_'
 
 /** The topic of a system on the log. */
 export function systemTopic(system: string): string {
-  return SYSTEM_PREFIX + system.replaceAll('-', '_')
+  return STATE_TOPIC_PREFIX + system.replaceAll('-', '_')
 }
 
-/** True for a topic that belongs to the broker: clients read of it and neither create, change nor delete it. */
+/** True for a topic that belongs to the broker: clients cannot create, write to or delete it. */
 export function isInternalTopic(name: string): boolean {
-  return INTERNAL_TOPICS.has(name) || (name.startsWith(SYSTEM_PREFIX) && name !== METADATA_TOPIC)
+  return KAFKA_INTERNAL_TOPICS.has(name) || (isProtectedTopic(name) && name !== METADATA_TOPIC)
 }
 
 /** True for a name that no client may create. */
 export function isReservedTopic(name: string): boolean {
   return name === METADATA_TOPIC || name === KAFKA_METADATA_TOPIC || isInternalTopic(name)
 }
-
-const COPIES_RETENTION_MS = 60 * 60_000
-const SYSTEM_SEGMENT_BYTES = 64 * 1024 * 1024
 
 /** How an internal topic is created. */
 export interface InternalTopicShape {
@@ -58,23 +45,6 @@ export interface InternalTopicShape {
   /** Or BROKER_DEFAULT. */
   readonly replicationFactor: number
   readonly configs: ReadonlyMap<string, string>
-}
-
-/** The topics in which systems tell what they have done, or have others do something. */
-const HISTORY_TOPICS: ReadonlySet<string> = new Set([RUNS_TOPIC, WEBHOOK_ATTEMPTS_TOPIC, WEBHOOK_CALLS_TOPIC])
-
-/** The shape of such a topic: one partition, so that all of it is in its order. */
-function historyShape(name: string, retentionMs = 7 * 86_400_000, retentionBytes = -1): InternalTopicShape {
-  return {
-    name,
-    partitionCount: 1,
-    replicationFactor: BROKER_DEFAULT,
-    configs: new Map([
-      ['cleanup.policy', 'delete'],
-      ['retention.ms', String(retentionMs)],
-      ['retention.bytes', String(retentionBytes)],
-    ]),
-  }
 }
 
 /** The number of replicas that an internal topic has where there are as many brokers. */
@@ -96,9 +66,9 @@ export function internalTopicShape(
   brokerCount: number,
 ): InternalTopicShape | null {
   if (name === TRANSACTION_TOPIC) return transactionTopicShape(options, brokerCount)
-  if (HISTORY_TOPICS.has(name)) return historyShape(name)
-  if (name === AUDIT_TOPIC)
-    return historyShape(name, options.get('audit.retention.ms'), options.get('audit.retention.bytes'))
+  if (name === AUDIT_TOPIC) return auditTopicShape(options)
+  // One partition keeps a history in order.
+  if (HISTORY_TOPICS.has(name)) return systemTopicShape(name, 1)
   if (name !== OFFSETS_TOPIC) return null
   return {
     name,
@@ -115,26 +85,18 @@ export function internalTopicShape(
 /** Largest batch of a system's topic: whatever comes of one command lies in one batch. */
 export const SYSTEM_BATCH_BYTES_MAX = 8 * 1024 * 1024
 
-/** The shape of a system's topic. What it does not need any more the system itself says: its log begins anew. */
+/** The shape of a service's state or history topic. Its configs follow from its name: see `effectiveOverrides`. */
 export function systemTopicShape(name: string, partitionCount: number): InternalTopicShape {
-  return {
-    name,
-    partitionCount,
-    replicationFactor: BROKER_DEFAULT,
-    configs: new Map([
-      ['cleanup.policy', 'delete'],
-      ['retention.ms', '-1'],
-      ['retention.bytes', '-1'],
-      ['max.message.bytes', String(SYSTEM_BATCH_BYTES_MAX)],
-      ['segment.bytes', String(SYSTEM_SEGMENT_BYTES)],
-    ]),
-  }
+  return { name, partitionCount, replicationFactor: BROKER_DEFAULT, configs: new Map() }
 }
 
-/** The shape of a topic for records that a system keeps a copy of. Retention takes what none of its machines needs. */
-export function copiesTopicShape(name: string, partitionCount: number): InternalTopicShape {
-  const { configs, ...shape } = systemTopicShape(name, partitionCount)
-  return { ...shape, configs: new Map([...configs, ['retention.ms', String(COPIES_RETENTION_MS)]]) }
+/** The retention is stored with the topic, so that it is the same on brokers whose own configs differ. */
+function auditTopicShape(options: BrokerOptions): InternalTopicShape {
+  const configs = new Map([
+    ['retention.ms', String(options.get('audit.retention.ms'))],
+    ['retention.bytes', String(options.get('audit.retention.bytes'))],
+  ])
+  return { ...systemTopicShape(AUDIT_TOPIC, 1), configs }
 }
 
 /** The shape of __transaction_state, which never asks for more replicas in sync than there are. */

@@ -5,12 +5,14 @@ import type { Uuid } from '../../base/uuid.ts'
 import type { Decision, Machine, Now } from '../../machine/machine.ts'
 import { NO_DECISION } from '../../machine/machine.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { isProtectedTopic } from '../../protocol/protected-topics.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { endOfDuties } from './broker-duty.ts'
 import { planFencing, planRegistration, planUnregistration } from './broker-plans.ts'
 import { CONFIGS_TOTAL_LENGTH_MAX, configsRefusal, plannedChanges } from './config-rules.ts'
 import { arePreconditionsMet, orphanRemovals } from './credential-rules.ts'
 import { eventFault } from './event-levels.ts'
+import { fixedConfigError } from './internal-configs.ts'
 import { isInternalTopic } from './internal-topics.ts'
 import { planLevels } from './level-plans.ts'
 import type {
@@ -178,14 +180,17 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
     let spare = this.#sparePartitions
     let spareLength = this.#spareConfigsLength
     const topics = command.topics.map((creation): TopicOutcome => {
+      // Clients must not be able to keep a service or the audit log from starting by using up the partitions.
+      const isExempt = command.internal && isProtectedTopic(creation.name)
+      const partitionsMax = isExempt ? Number.POSITIVE_INFINITY : spare
       const event = names.has(creation.name)
         ? duplicate('name')
-        : planTopic(creation, this.state, this.#options, command.internal, spare, now)
+        : planTopic(creation, this.state, this.#options, command.internal, partitionsMax, now)
       names.add(creation.name)
       if ('errorCode' in event) return { ...event, topic: null }
       const topic = createdTopic(event)
       const configsLength = lengthOf(topic.configs)
-      if (configsLength > spareLength) return { ...TOO_MANY_CONFIGS, topic: null }
+      if (configsLength > spareLength && !isExempt) return { ...TOO_MANY_CONFIGS, topic: null }
       const roomFault = rooms.fault(topic.name, topic.configs)
       if (roomFault !== null) return { ...invalidConfig(roomFault), topic: null }
       spareLength -= configsLength
@@ -263,6 +268,8 @@ export class MetadataMachine implements Machine<MetadataCommand, MetadataEvent, 
     if ('errorCode' in present) return present
     const plan = plannedChanges(alteration, present.configs)
     if ('errorCode' in plan) return plan
+    const fixed = resource === 'topic' ? fixedConfigError(name, plan.changes, this.#options) : null
+    if (fixed !== null) return { errorCode: ERROR_CODES.POLICY_VIOLATION, message: fixed }
     const result = changedConfigs(present.configs, plan.changes)
     const refusal = configsRefusal(alteration, result, this.state, this.#options)
     if (refusal !== null) return refusal

@@ -12,6 +12,7 @@ import { type Endpoint, heardBrokers, type PeerAddress } from './broker-image.ts
 import { OWN_RANGES } from './features.ts'
 import { differencesOf } from './image-differences.ts'
 import { ImageWaiters } from './image-waiters.ts'
+import { effectiveOverrides } from './internal-configs.ts'
 import { internalTopicShape } from './internal-topics.ts'
 import {
   type CommandOf,
@@ -480,6 +481,11 @@ export class MetadataNode {
 
   /** The configs that a topic of the image has now. */
   topicConfig(topic: TopicImage): TopicConfig {
-    return topicConfigOf(topic.configs, this.#context.options, this.#image.dynamicConfigs)
+    const { options } = this.#context
+    return topicConfigOf(
+      effectiveOverrides(topic.name, topic.configs, options),
+      options,
+      this.#image.dynamicConfigs,
+    )
   }
 }

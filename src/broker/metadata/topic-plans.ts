@@ -47,11 +47,13 @@ export function planTopic(
       ERROR_CODES.INVALID_REQUEST,
       `Topic ${name} is internal and can only be created by the broker`,
     )
-  const colliding = state.collidingTopic(name)
+  // Periods and underscores collide, so a topic such as `__millrace.locks` would block the creation of an internal one.
+  const reserved = name.replaceAll('.', '_')
+  const colliding = internal ? null : isReservedTopic(reserved) ? reserved : state.collidingTopic(name)
   if (colliding !== null)
     return refused(
       ERROR_CODES.INVALID_TOPIC_EXCEPTION,
-      `Topic '${name}' collides with the existing topic ${colliding}`,
+      `Topic '${name}' collides with the ${isReservedTopic(colliding) ? 'internal' : 'existing'} topic ${colliding}`,
     )
   const assignment = plannedAssignment(creation, state, options, spare, now)
   if ('errorCode' in assignment) return assignment

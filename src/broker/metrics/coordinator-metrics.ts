@@ -137,7 +137,7 @@ function hostFamilies(hosts: ReadonlyMap<string, CountedHost>): readonly MetricF
       name: 'millrace_coordinator_partitions',
       type: 'gauge',
       labels: ['coordinator', 'state'],
-      help: 'Number of internal topic partitions that each coordinator hosts, by state. Coordinators manage groups, transactions or a built-in service such as locks. The healthy state is serving.',
+      help: 'Number of internal topic partitions that each coordinator hosts, by state. Coordinators manage groups, transactions or a built-in service such as locks. The healthy state is serving. A partition in the state truncated has lost the start of its log and needs an operator.',
       *read() {
         for (const [name, host] of hosts) yield* servings(name, host.refusals())
       },

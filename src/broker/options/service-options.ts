@@ -23,6 +23,11 @@ export const WEIGHT_DEFAULT = 10
 
 /** The memory limits of the built-in services. */
 export const serviceOptions = {
+  'service.accept.state.loss': list(
+    '',
+    'Truncated service logs that may start with the state that remains, each as TOPIC:PARTITION:OFFSET. Copy the value from `millrace cluster health`. The state in the missing records is lost. An entry has no effect on a later truncation.',
+    { own: true, dynamic: true },
+  ),
   'service.memory.bytes': long(
     '419430400',
     'Memory for the state of all built-in services (rate limits, counters, schedules, delayed records, webhooks and locks) in the whole cluster. One broker holds all of it after a failover, so use the same value on every broker. When it is used up, new state is rejected; existing state still loads and can be deleted. The default fits a broker with 1 GiB of memory.',

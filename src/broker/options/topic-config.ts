@@ -111,6 +111,12 @@ export function topicConfigOf(
   }
 }
 
+/** The configs that reassignment tools set on every topic that they move. */
+export const THROTTLE_CONFIG_NAMES: readonly string[] = [
+  'leader.replication.throttled.replicas',
+  'follower.replication.throttled.replicas',
+]
+
 /** The topic configs that `sourceConfigOf` reads. */
 export const SOURCE_CONFIG_NAMES: readonly string[] = ['counter.enable', 'delayed.target']
 

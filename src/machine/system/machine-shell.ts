@@ -5,6 +5,7 @@ import type { Now, TicketReply } from '../machine.ts'
 import type { HostedMachine } from '../runtime.ts'
 import { Inbox, type SourcePosition, type SourceSlice } from './inbox.ts'
 import { KeptAnswers, type UserKey } from './kept-answers.ts'
+import { LogStart } from './log-start.ts'
 import { MemoryBudget, type PartitionMemory } from './memory-budget.ts'
 import { Outbox, type OwedRecord, partitionKey, recordBytes } from './outbox.ts'
 import { OutboxShares } from './outbox-shares.ts'
@@ -64,6 +65,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
   /** Topics that the machine would write to, for whoever makes them and takes them out. */
   readonly missingTopics = new Set<string>()
   readonly inbox = new Inbox()
+  readonly logStart = new LogStart()
   readonly #answers: KeptAnswers<Reply>
   readonly #tokens: SeenTokens
   readonly #machine: SystemMachine<Command, Event, Reply, Query>
@@ -234,6 +236,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
       this.inbox.apply(own)
       this.#answers.apply(own)
       this.#tokens.apply(own)
+      this.logStart.apply(own)
     }
   }
 
@@ -266,10 +269,18 @@ export class MachineShell<Command, Event, Reply, Query = never>
     const resumed = this.#machine.resume?.(this.#systemNow(now))
     const outcome = resumed === undefined ? done<Command, Event, Reply>([]) : this.#outcomeOf(resumed, now)
     const owed = [...this.outbox.openTargets()].flatMap((target) => this.#owed(target))
-    return { ...outcome, effects: [...owed, ...(outcome.effects ?? [])] }
+    const events = [
+      ...this.logStart.acceptanceEvents().map((own) => ({ own, event: null })),
+      ...outcome.events,
+    ]
+    return { ...outcome, events, effects: [...owed, ...(outcome.effects ?? [])] }
   }
 
-  *checkpoint(): Generator<ShellEvent<Event> | null, void, undefined> {
+  isComplete(startOffset: number): boolean {
+    return this.logStart.isComplete(startOffset)
+  }
+
+  *checkpoint(startOffset = 0): Generator<ShellEvent<Event> | null, void, undefined> {
     for (const own of this.outbox.checkpoint()) yield { own, event: null }
     for (const own of this.inbox.checkpoint()) yield { own, event: null }
     for (const own of this.#answers.checkpoint()) yield { own, event: null }
@@ -277,6 +288,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
     const events = this.#machine.checkpoint()
     for (let next = events.next(); next.done !== true; next = events.next())
       yield next.value === null ? null : { own: null, event: next.value }
+    if (startOffset > 0) yield { own: { kind: 'checkpoint', startOffset }, event: null }
   }
 
   /** See SystemMachine.samples. */

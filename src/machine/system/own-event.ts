@@ -64,6 +64,8 @@ export type OwnEvent =
   | { readonly kind: 'gone'; readonly topicId: Uuid }
   /** The id that this machine's records have in every target, for good. */
   | { readonly kind: 'producer'; readonly producerId: number }
+  /** The records from `startOffset` up to this one hold the whole state. See `LogStart`. */
+  | { readonly kind: 'checkpoint'; readonly startOffset: number }
   /** See SourceLimit. */
   | { readonly kind: 'limit'; readonly source: PartitionId; readonly untilOffset: number | null }
   /** All of a source before `offset` has been taken; `missed` offsets of it were gone before they could be. */
@@ -132,6 +134,8 @@ function fieldsOf(event: OwnEvent): unknown[] {
       return [6, event.key, event.requestHash, event.atMs, event.reply, event.user]
     case 'token':
       return [7, event.lock, event.token, event.forgotten, event.user]
+    case 'checkpoint':
+      return [20, event.startOffset]
     case 'limit':
       return [8, ...idOf(event.source), event.untilOffset]
   }
@@ -179,6 +183,8 @@ function eventOf(fields: unknown[]): OwnEvent | null {
     }
     case 8:
       return { kind: 'limit', source: id(), untilOffset: fields[3] as number | null }
+    case 20:
+      return { kind: 'checkpoint', startOffset: number(1) }
     default:
       return null
   }

@@ -11,6 +11,7 @@ export function refusalTexts(
     'not-leader': `the partition that stores ${things} has no leader right now`,
     unavailable: `the partition that stores ${things} is temporarily unavailable`,
     overloaded,
+    truncated: `the log that stores ${things} is truncated, and an operator must recover it (see millrace cluster health)`,
   }
 }
 
@@ -23,6 +24,7 @@ export function respRefusals(
   const texts = refusalTexts(things, overloaded)
   return {
     loading: respError(`LOADING ${texts.loading}: try again`),
+    truncated: respError(`ERR ${texts.truncated}`),
     overloaded: respError(`BUSY ${texts.overloaded}: try again`),
     'not-leader': respError(`ERR ${texts['not-leader']}: the command may or may not have been ${done}`),
     unavailable: respError(`ERR ${texts.unavailable}: the command may or may not have been ${done}`),

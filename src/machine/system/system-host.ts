@@ -72,6 +72,8 @@ interface SystemHostOptions<Command, Event, Reply, Query> {
   readonly targets: EffectTargets
   /** Resolves to whether a topic has been deleted, or to null if that cannot be confirmed now. See `ReadBarrier.isAbsent`. */
   isDeleted(topicId: Uuid): Promise<boolean | null>
+  /** Whether the operator has accepted that a partition's records before `startOffset` are lost. Default: never. */
+  isLossAccepted?(partition: number, startOffset: number): boolean
   readonly agendas: Agendas
   /** Must be there where machines ask for records again. */
   readonly lookups?: RecordLookups
@@ -130,7 +132,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
         const command = options.withdrawalOf?.(asked.command) ?? null
         return command === null ? null : { kind: 'command', command }
       },
-      begin: (epoch, runtime, partition) => this.#begin(partition, epoch, runtime),
+      begin: (_epoch, runtime, partition, log) => this.#begin(partition, log, runtime),
     })
   }
 
@@ -142,7 +144,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
 
   #begin(
     partition: number,
-    epoch: number,
+    log: MachineLog,
     runtime: InstanceRuntime<ShellCommand<Command>, Reply | ShellReply>,
   ): MachineInstance<Shell<Command, Event, Reply, Query>, OutgoingEffects> {
     const { agendas, batchBytesMax, begin, environment, logger, routeOf, targets } = this.#options
@@ -154,7 +156,8 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
       onLost: () => runtime.restart(),
     })
     const memory = this.budget.open()
-    const machine = begin(agenda, leastNumberIn(epoch), memory)
+    // Each token takes at least one record, so this also exceeds the tokens in records that were lost.
+    const machine = begin(agenda, leastNumberIn(log.leaderEpoch) + log.endOffset, memory)
     let worker: SystemWorker | undefined
     const shell: Shell<Command, Event, Reply, Query> = new MachineShell(
       machine,
@@ -165,6 +168,8 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
       memory,
     )
     this.#partitionOf.set(shell, partition)
+    if (this.#options.isLossAccepted?.(partition, log.startOffset))
+      shell.logStart.acceptLossBefore(log.startOffset)
     const moments = new DueMoments({
       shell,
       lookups: this.#options.lookups,
@@ -297,6 +302,11 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
   /** See MachineHost.lead. */
   lead(partition: number, log: MachineLog): Promise<void> {
     return this.#host.lead(partition, log)
+  }
+
+  /** See MachineHost.truncatedLogs. */
+  truncatedLogs(): readonly { readonly partition: number; readonly log: MachineLog }[] {
+    return this.#host.truncatedLogs()
   }
 
   /** See MachineHost.resign. */

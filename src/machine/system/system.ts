@@ -265,6 +265,7 @@ interface SystemSurroundings {
   readonly routeOf: RouteOf
   readonly targets: EffectTargets
   isDeleted(topicId: Uuid): Promise<boolean | null>
+  isLossAccepted?(partition: number, startOffset: number): boolean
   readonly sourceTopics: SourceTopics
   readonly agendas: Agendas
   readonly lookups: RecordLookups
@@ -306,6 +307,7 @@ export type OpenSystem = Pick<
   | 'answer'
   | 'close'
   | 'refusals'
+  | 'truncatedLogs'
   | 'overloads'
   | 'metrics'
   | 'samples'

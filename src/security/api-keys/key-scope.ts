@@ -1,6 +1,7 @@
 import type { Operation, ResourceType, Scope } from '../../base/access.ts'
 import type { ScopeRule } from '../../base/owner.ts'
-import { ALL_NAMES, type PatternType } from '../rules/access-rule.ts'
+import { ALL_NAMES } from '../rules/access-rule.ts'
+import { needsExactName } from '../rules/protected-access.ts'
 import { bitOf, grantOf } from '../rules/rights.ts'
 
 /** The scope of an API key that has all rights of its owner. */
@@ -18,7 +19,7 @@ export function scopeOf(rules: readonly ScopeRule[] | null): Scope {
       (grant) =>
         grant.type === type &&
         (grant.bits & bitOf(operation)) !== 0 &&
-        (name === null || isOf(grant.pattern, grant.name, name)),
+        (name === null || isOf(grant, name, needsExactName(operation, type, name))),
     )
   return {
     includes,
@@ -26,7 +27,8 @@ export function scopeOf(rules: readonly ScopeRule[] | null): Scope {
   }
 }
 
-function isOf(pattern: PatternType, patternName: string, name: string): boolean {
+function isOf({ pattern, name: patternName }: ScopeRule, name: string, isExact: boolean): boolean {
+  if (isExact) return pattern === 'literal' && patternName === name
   if (pattern === 'prefixed') return name.startsWith(patternName)
   return patternName === name || patternName === ALL_NAMES
 }

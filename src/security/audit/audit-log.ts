@@ -101,6 +101,16 @@ export class AuditLog {
     this.note(actor, { event: 'change', allowed: true, api, names: shownNames(names) })
   }
 
+  /** Records a change to the audit topic's configs. It also goes to the broker's log, because a short retention deletes the event. */
+  noteOwnConfigs(actor: Actor, changes: readonly string[]): void {
+    this.noteChange(actor, 'AlterAuditConfigs', changes)
+    this.#options.logger.warn('audit log configs changed', {
+      user: actor.principal.name,
+      host: actor.clientHost,
+      configs: shownNames(changes).join(', '),
+    })
+  }
+
   /** Notes something at once, and what is the same in the next minute as one, with how often it came. */
   noteOnce(actor: Actor, event: AuditEvent): void {
     if (actor.principal === BROKER) return

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { MemoryAccessStore } from '../../../test/support/memory-access-store.ts'
 import fc from '../../../test/support/property.ts'
 import { type Caller, OPERATIONS, type Operation, type Scope } from '../../base/access.ts'
+import { scopeOf } from '../api-keys/key-scope.ts'
 import {
   type AccessRule,
   entryNameOf,
@@ -246,3 +247,53 @@ function take(store: MemoryAccessStore, plain: PlainRules, step: Step): void {
     plain.roles.splice(0, Infinity, ...others, ...(step.has ? [[step.user, step.role] as const] : []))
   }
 }
+
+describe.each([
+  '__millrace_webhooks',
+  '__millrace_delayed_copies',
+  '__runs',
+  '__webhook_attempts',
+  '__webhook_calls',
+  '__audit',
+])('the protected topic %s', (topic) => {
+  const WIDE: Partial<AccessRule>[] = [
+    { name: '*', operation: 'all' },
+    { name: '__', pattern: 'prefixed', operation: 'all' },
+    { name: topic, pattern: 'prefixed', operation: 'all' },
+  ]
+  const allowed = (rules: Rules, who = caller('alice')) =>
+    OPERATIONS.filter((operation) => rules.allows(who, operation, 'topic', topic))
+
+  it('can only be described through a wildcard or a prefix', () => {
+    const { rules } = rulesWith(WIDE)
+    expect(allowed(rules)).toEqual(['describe', 'describe-configs'])
+    expect(rules.allows(caller('alice'), 'read', 'topic', '__consumer_offsets')).toBe(true)
+  })
+
+  it('is not opened by allow.everyone.if.no.acl.found', () => {
+    const cluster = { type: 'cluster', name: 'kafka-cluster', principal: 'User:bob' } as const
+    const { rules } = rulesWith([cluster], { ...NOBODY_IS_SUPER, isOpen: true })
+    expect(allowed(rules)).toEqual(['describe', 'describe-configs'])
+  })
+
+  it('can be read with its exact name, unless a wildcard denies it', () => {
+    expect(allowed(rulesWith([{ name: topic }]).rules)).toEqual(['read', 'describe'])
+    expect(allowed(rulesWith([{ name: topic }, { name: '*', permission: 'deny' }]).rules)).toEqual([
+      'describe',
+    ])
+  })
+
+  it('can be read through a wildcard by a backup user, who has cluster-action', () => {
+    const backup = { type: 'cluster', name: 'kafka-cluster', operation: 'cluster-action' } as const
+    expect(allowed(rulesWith([...WIDE, backup]).rules)).toEqual(['read', 'describe', 'describe-configs'])
+    expect(allowed(rulesWith([backup]).rules)).toEqual([])
+  })
+
+  it("is outside the wildcard scope of a super user's API key", () => {
+    const { rules } = rulesWith([], { superUsers: new Set(['alice']), isOpen: false })
+    const key = (name: string) =>
+      caller('alice', '10.0.0.1', scopeOf([{ type: 'topic', pattern: 'literal', name, operation: 'read' }]))
+    expect(allowed(rules, key('*'))).toEqual(['describe'])
+    expect(allowed(rules, key(topic))).toEqual(['read', 'describe'])
+  })
+})

@@ -2,12 +2,14 @@ import {
   type Authorizer,
   BROKER,
   type Caller,
+  CLUSTER_NAME,
   type Operation,
   RESOURCE_TYPES,
   type ResourceType,
 } from '../../base/access.ts'
 import type { AccessStore, AccessTable } from '../access-store.ts'
 import { subjectOf } from './access-rule.ts'
+import { needsExactName } from './protected-access.ts'
 import { ALLOWED, bitOf, DENIED, grantOf, SILENT } from './rights.ts'
 import { memberOf, rolesOf } from './role-entries.ts'
 import { TypeRules } from './type-rules.ts'
@@ -41,15 +43,27 @@ export class Rules implements Authorizer {
     store.subscribe((table, name) => this.#follow(table, name))
   }
 
-  allows({ principal, clientHost }: Caller, operation: Operation, type: ResourceType, name: string): boolean {
+  allows(caller: Caller, operation: Operation, type: ResourceType, name: string): boolean {
+    const { principal, clientHost } = caller
     if (principal === BROKER) return true
     const { name: user, scope } = principal
     if (scope !== null && !scope.includes(operation, type, name)) return false
     if (this.#options.superUsers.has(user)) return true
     const roles = this.#roles.get(user) ?? null
     const verdict = this.#byType[type].verdict(name, user, roles, clientHost, bitOf(operation))
+    if (needsExactName(operation, type, name) && !this.#reachesProtectedTopic(caller, operation, name))
+      return false
     if (verdict === SILENT) return this.#options.isOpen
     return (verdict & (ALLOWED | DENIED)) === ALLOWED
+  }
+
+  /** Backups read every topic through `*`. They need `cluster-action`, which already gives access to the metadata log. */
+  #reachesProtectedTopic(caller: Caller, operation: Operation, topic: string): boolean {
+    const user = caller.principal.name
+    const roles = this.#roles.get(user) ?? null
+    const verdict = this.#byType.topic.exactVerdict(topic, user, roles, caller.clientHost, bitOf(operation))
+    if ((verdict & ALLOWED) !== 0) return true
+    return operation === 'read' && this.allows(caller, 'cluster-action', 'cluster', CLUSTER_NAME)
   }
 
   allowsAny({ principal, clientHost }: Caller, operation: Operation, type: ResourceType): boolean {

@@ -33,9 +33,20 @@ export class TypeRules {
 
   /** The verdict of all rules that hold for a resource: the sum of theirs, or as much of it as has a `DENIED`. */
   verdict(name: string, user: string, roles: readonly string[] | null, host: string, bit: number): number {
-    const own = name === ALL_NAMES ? undefined : this.#literals.get(name)
-    const verdict = own === undefined ? SILENT : own.verdict(user, roles, host, bit)
+    const verdict = this.exactVerdict(name, user, roles, host, bit)
     return (verdict & DENIED) !== 0 ? verdict : verdict | this.#widerVerdict(name, user, roles, host, bit)
+  }
+
+  /** The verdict of the rules that name exactly this resource. */
+  exactVerdict(
+    name: string,
+    user: string,
+    roles: readonly string[] | null,
+    host: string,
+    bit: number,
+  ): number {
+    const own = name === ALL_NAMES ? undefined : this.#literals.get(name)
+    return own === undefined ? SILENT : own.verdict(user, roles, host, bit)
   }
 
   /** The same of the rules for more than this one resource: for all, and for beginnings of its name. */

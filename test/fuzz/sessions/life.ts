@@ -6,6 +6,7 @@ import { UnwritableError } from '../../../src/protocol/writer.ts'
 import { settled } from '../../support/turns.ts'
 import type { Chance } from '../chance.ts'
 import { promised } from '../target.ts'
+import { attackInternalTopics } from './internal-topics.ts'
 import { comesWithTime, hiddenMark, marksIn, mayChange } from './judge.ts'
 import { breakIn, logIn, passwordOf } from './logins.ts'
 import { GROUPS, HOSTS, Learned, MARK, plausibleRequest, TOPICS, TRANSACTIONS, USERS } from './requests.ts'
@@ -75,6 +76,7 @@ export class Life {
       while (this.requestCount < requestsMax) await this.#step()
       for (const session of this.#sessions) session.visitor.leave()
       await this.#readAudit()
+      await attackInternalTopics(this.#world, this.#state.rights)
     } catch (error) {
       if (error instanceof Error) error.message += `\n${this.#steps.join('\n')}`
       throw error

@@ -53,6 +53,18 @@ export const MUTANTS: readonly Mutant[] = [
     'if (name !== null)',
   ),
   mutant(
+    'a wildcard rule reaches internal topics',
+    'src/security/rules/rules.js',
+    'needsExactName(operation, type, name) &&',
+    'false &&',
+  ),
+  mutant(
+    'clients can change the fixed configs of internal topics',
+    'src/broker/metadata/metadata-machine.js',
+    'if (fixed !== null)',
+    'if (false)',
+  ),
+  mutant(
     'a rule that denies is weaker than one that allows',
     'src/security/rules/rules.js',
     'return (verdict & (ALLOWED | DENIED)) === ALLOWED;',

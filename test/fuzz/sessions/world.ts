@@ -150,6 +150,17 @@ export class World {
     return settled(this.environment, this.#insider.call(name, version, request))
   }
 
+  /** The same as another user, who does not have to exist. */
+  callAs<Name extends ApiName>(
+    user: string,
+    name: Name,
+    request: Partial<OutgoingRequestOf<Name>>,
+    version: number,
+  ): Promise<IncomingResponseOf<Name>> {
+    const insider = new Insider(this.#settings.get('OPEN')!.dispatcher, user)
+    return settled(this.environment, insider.call(name, version, request))
+  }
+
   /** Lets the broker work until `isOver`. Time goes on only while nothing else happens. False: it never comes. */
   until(isOver: () => boolean): Promise<boolean> {
     return until(this.environment, isOver)
@@ -253,7 +264,8 @@ class Insider implements ExchangeOwner {
   readonly #dispatcher: Dispatcher
   readonly #waiting = new Map<Exchange, () => void>()
 
-  constructor(dispatcher: Dispatcher) {
+  constructor(dispatcher: Dispatcher, user = SUPER_USER) {
+    this.info = { ...this.info, principal: { name: user, scope: null } }
     this.#dispatcher = dispatcher
   }
 

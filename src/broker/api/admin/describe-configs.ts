@@ -6,6 +6,7 @@ import {
   type DescribeConfigsResponseResult,
   defaultDescribeConfigsResponse,
 } from '../../../protocol/generated/index.ts'
+import { effectiveOverrides } from '../../metadata/internal-configs.ts'
 import { topicNameFault } from '../../metadata/topic-name.ts'
 import { defaultReplicationFactor } from '../../metadata/topic-plans.ts'
 import type { Handler } from '../../net/handler.ts'
@@ -117,7 +118,7 @@ function describe(
       const topic = image.topics.get(resourceName)
       return topic === undefined
         ? { errorCode: ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, message: '' }
-        : { entries: topicEntries.of(topic.configs) }
+        : { entries: topicEntries.of(effectiveOverrides(topic.name, topic.configs, options)) }
     }
     case CONFIG_RESOURCE.broker:
       if (resourceName === '') return { entries: clusterConfigEntries(image.brokerConfigs('')) }

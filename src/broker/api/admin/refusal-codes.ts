@@ -10,6 +10,7 @@ const CODE_OF: { readonly [Reason in Refusal]: number } = {
   'not-leader': ERROR_CODES.NOT_CONTROLLER,
   unavailable: ERROR_CODES.REQUEST_TIMED_OUT,
   overloaded: ERROR_CODES.REQUEST_TIMED_OUT,
+  truncated: ERROR_CODES.REQUEST_TIMED_OUT,
 }
 
 /** The outcome of a command that is still under way when the client's time is over. */

@@ -7,6 +7,7 @@ const CODE_OF: { readonly [Reason in Refusal]: number } = {
   'not-leader': ERROR_CODES.NOT_COORDINATOR,
   unavailable: ERROR_CODES.COORDINATOR_NOT_AVAILABLE,
   overloaded: ERROR_CODES.COORDINATOR_NOT_AVAILABLE,
+  truncated: ERROR_CODES.COORDINATOR_NOT_AVAILABLE,
 }
 
 export function refusalCode(refusal: Refusal): number {

@@ -1,5 +1,6 @@
 import { uuidToString } from '../../../base/uuid.ts'
-import type { ApiName, RequestOf } from '../../../protocol/api.ts'
+import type { ApiName, RequestOf, ResponseOf } from '../../../protocol/api.ts'
+import { AUDIT_TOPIC } from '../../../protocol/audit-topic.ts'
 import { ERROR_CODES, errorName } from '../../../protocol/error-codes.ts'
 import { shownNames } from '../../../security/audit/audit-event.ts'
 import type { AuditLog } from '../../../security/audit/audit-log.ts'
@@ -13,11 +14,16 @@ type AnyGuard = Guard<ApiName>
 const topicNames = ({ topics }: { readonly topics: readonly { readonly name: string }[] }): string[] =>
   topics.map(({ name }) => name)
 
-/** Configs by the names alone: a value may be a password. */
-const configNames = ({
-  resources,
-}: RequestOf<'AlterConfigs'> | RequestOf<'IncrementalAlterConfigs'>): string[] =>
-  resources.flatMap(({ resourceName, configs }) => configs.map(({ name }) => `${resourceName}: ${name}`))
+type ConfigApi = 'AlterConfigs' | 'IncrementalAlterConfigs'
+
+const TOPIC = 2
+const DELETE_OPERATION = 1
+
+/** Configs by the names alone: a value may be a password. AlterConfigs without configs resets a resource. */
+const configNames = ({ resources }: RequestOf<ConfigApi>): string[] =>
+  resources.flatMap(({ resourceName, configs }) =>
+    configs.length === 0 ? [resourceName] : configs.map(({ name }) => `${resourceName}: ${name}`),
+  )
 
 /** The APIs that change something beside records and the offsets of groups. */
 const CHANGES: { readonly [A in ApiName]?: NamesOf<A> } = {
@@ -83,10 +89,33 @@ export function notingChanges<Guards extends object>(guards: Guards | null, audi
       const names = namesOf(request)
       const answer = await guard(request, context, handler)
       note(audit, context, api, names, codesIn(answer, new Set()))
+      if (api === 'AlterConfigs' || api === 'IncrementalAlterConfigs')
+        noteAuditConfigs(audit, context, request as RequestOf<ConfigApi>, answer as ResponseOf<ConfigApi>)
       return answer
     }
   }
   return noting as Guards
+}
+
+/** A change to the audit topic gets an event of its own, so that the rest of a large request cannot hide it. */
+function noteAuditConfigs(
+  audit: AuditLog,
+  { connection }: RequestContext,
+  { resources, validateOnly }: RequestOf<ConfigApi>,
+  { responses }: ResponseOf<ConfigApi>,
+): void {
+  const isAudit = (one: { readonly resourceType: number; readonly resourceName: string }): boolean =>
+    one.resourceType === TOPIC && one.resourceName === AUDIT_TOPIC
+  const resource = resources.find(isAudit)
+  if (resource === undefined || validateOnly) return
+  const errorCode = responses.find(isAudit)?.errorCode
+  // A request that timed out may still take effect.
+  if (errorCode !== ERROR_CODES.NONE && errorCode !== ERROR_CODES.REQUEST_TIMED_OUT) return
+  const changes = resource.configs.map((config) => {
+    const isDeleted = 'configOperation' in config && config.configOperation === DELETE_OPERATION
+    return `${config.name}=${isDeleted ? '(default)' : config.value}`
+  })
+  audit.noteOwnConfigs(connection, changes)
 }
 
 function note(
