@@ -19,6 +19,7 @@ import {
   type SecuredBroker,
 } from '../security-files.ts'
 import type { Wiring } from '../wiring.ts'
+import { rotateClusterKeyCommand } from './rotate-cluster-key.ts'
 
 const SECURITY_DEFAULT = './millrace-security'
 const SALT_BYTES = 16
@@ -119,4 +120,5 @@ export function securityCommands(program: Command, wiring: Wiring): void {
     'millrace security init --host broker.example',
     'millrace security init --broker 2 --host second.example',
   )
+  rotateClusterKeyCommand(group, wiring)
 }

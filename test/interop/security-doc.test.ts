@@ -62,7 +62,7 @@ async function millrace(line: string): Promise<string> {
   io.variables['MILLRACE_COMMAND_CONFIG'] = join(directory, 'client.properties')
   io.variables['MILLRACE_HTTP'] = `https://localhost:${broker?.broker.http?.port}`
   const words = Array.from(line.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word)
-  if (words[0] === 'security') words.push('--dir', directory)
+  if (line.startsWith('security init')) words.push('--dir', directory)
   expect(await runProgram(words, io), `${line}: ${io.notes.join('\n')}`).toBe(0)
   return io.outText
 }

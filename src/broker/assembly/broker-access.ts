@@ -1,5 +1,5 @@
 import type { OwnCertificate } from '../../base/encryption.ts'
-import { BadAnswerError, KafkaError } from '../../client/client-error.ts'
+import { ConnectionError, KafkaError } from '../../client/client-error.ts'
 import type { TlsOptions } from '../../client/client-security.ts'
 import type { Connection } from '../../client/connection.ts'
 import type { ClusterAccess, ConnectionLogin } from '../../client/login.ts'
@@ -26,8 +26,13 @@ class BrokerLogin implements ConnectionLogin {
       { isLogin },
     )
     const proof = answerToBroker({ key: this.#key(), binding: connection.channelBinding }, nonce, challenge)
+    // Retriable, because two brokers briefly have different keys during a rotation.
     if (proof === null)
-      throw new BadAnswerError('the remote server failed to prove that it is a broker of this cluster')
+      throw new ConnectionError(
+        connection.address,
+        'the server failed to prove that it has the cluster key',
+        { sent: false },
+      )
     const { errorCode } = await connection.request('SaslAuthenticate', { authBytes: proof }, { isLogin })
     if (errorCode !== 0) throw new KafkaError(errorCode, 'authenticate as a broker')
   }

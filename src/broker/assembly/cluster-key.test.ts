@@ -28,3 +28,15 @@ it('a broker that is behind does not replace the key of its cluster', async () =
   await key.ensure()
   expect(key.bytes).toEqual(KEY)
 })
+
+it('rotations replace the key but not the secret behind the salts of unknown users', async () => {
+  const key = new ClusterKey(new MemoryAccessStore(), new ManualEnvironment(), silentLogger)
+  await key.ensure()
+  const { decoySecret } = key
+  for (let round = 0; round < 2; round++) {
+    const before = key.bytes
+    expect(await key.rotate()).toBeNull()
+    expect(key.bytes).not.toEqual(before)
+    expect(key.decoySecret).toEqual(decoySecret)
+  }
+})

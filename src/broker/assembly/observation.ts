@@ -13,6 +13,7 @@ import { RecordAccess } from '../../gateway/http/record-access.ts'
 import { recordRoutes } from '../../gateway/http/record-routes.ts'
 import type { OwnBroker } from '../../gateway/http/topic-records.ts'
 import { apiKeyRoutes } from '../../security/api-keys/routes.ts'
+import { clusterKeyRoute } from '../../security/cluster-key-routes.ts'
 import { RoleBook } from '../../security/rules/role-book.ts'
 import { type AccessBooks, accessRoutes } from '../../security/rules/routes.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
@@ -91,6 +92,7 @@ export class Observation {
   #access: AccessBooks | null | undefined
   /** null: not yet known. */
   #cuts: CutTaker | null = null
+  #security: Security | null = null
   readonly #entry: OwnEntry
   #listener: HttpListener | IdleListener | null = null
   #recoveryStartedMs = 0
@@ -125,6 +127,7 @@ export class Observation {
     routes.add(...profileRoutes(isChosen ? observation.#profiler : null))
     routes.add(...recordRoutes(observation.#records))
     routes.add(...accessRoutes(() => observation.#access), ...apiKeyRoutes(() => observation.#entry.keyBook))
+    routes.add(clusterKeyRoute(() => observation.#security))
     routes.add(...cutRoutes(() => observation.#cuts), ...(settings.httpRoutes ?? []))
     for (const system of settings.systems ?? []) routes.add(...system.routes)
     routes.add(openApiRoute(routes), ...apiReferenceRoutes())
@@ -190,6 +193,7 @@ export class Observation {
     const { rules, tables, audit } = parts.security
     this.#access = rules && { rules, roles: new RoleBook(tables, rules, this.#environment), audit }
     this.#cuts = parts.cuts
+    this.#security = parts.security
     this.#entry.open(parts.security)
     if (parts.listeners.length > 0)
       this.#records.open(this.#ownBroker(registry.nodeId, parts.listeners, parts.security))

@@ -45,7 +45,7 @@ export class Security {
   /** null: there is none. */
   readonly audit: AuditLog | null
   readonly #settings: BrokerSettings
-  readonly #key: ClusterKey
+  readonly clusterKey: ClusterKey
   readonly #logins: ListenerLogins
   /** No clients are asked who they are, and none what they may do. */
   readonly #isOff: boolean
@@ -56,8 +56,8 @@ export class Security {
     const { options, environment, logger } = settings
     this.#settings = settings
     this.tables = new AccessTables(metadata)
-    this.#key = new ClusterKey(this.tables, environment, logger)
-    this.accounts = accountsOf(settings, this.tables, this.#key)
+    this.clusterKey = new ClusterKey(this.tables, environment, logger)
+    this.accounts = accountsOf(settings, this.tables, this.clusterKey)
     this.apiKeys = new ApiKeys(this.tables, environment)
     this.delegationTokens = delegationTokensOf(settings, this.tables)
     const rules = rulesOf(options, this.tables)
@@ -68,7 +68,7 @@ export class Security {
     this.authorizer = rules && new AuditedAuthorizer(rules, this.counters, this.audit)
     this.authorizerOfApis = rules && new AuditedAuthorizer(rules, this.counters, this.audit, true)
     const { accounts, apiKeys, delegationTokens } = this
-    const proofs = { accounts, apiKeys, delegationTokens, clusterKey: this.#key }
+    const proofs = { accounts, apiKeys, delegationTokens, clusterKey: this.clusterKey }
     this.#logins = new ListenerLogins(settings, proofs, new LoginNotes(settings, this.counters, this.audit))
   }
 
@@ -78,7 +78,7 @@ export class Security {
     writeAudit: WriteAudit,
   ): Promise<Security> {
     const security = new Security(settings, metadata, writeAudit)
-    if (security.#brokersLogIn) await security.#key.ensure()
+    if (security.#brokersLogIn) await security.clusterKey.ensure()
     await giveFirstUsers(settings, security)
     warnIfUnenforced(settings, security.tables)
     return security
@@ -104,7 +104,7 @@ export class Security {
     const { options, environment } = this.#settings
     return brokerAccess({
       // It is there since the broker has started.
-      key: () => this.#key.bytes!,
+      key: () => this.clusterKey.bytes!,
       certificate: isEncrypted(listener.name, options) ? () => listener.neededCertificate : null,
       randomBytes: (count) => environment.randomBytes(count),
     })
@@ -162,7 +162,7 @@ function accountsOf(settings: BrokerSettings, tables: AccessTables, key: Cluster
   const checks = new PasswordChecks(environment.randomBytes(SECRET_BYTES), hashPassword)
   // While the cluster has no key, those who are no users look different on each broker.
   const ownSecret = environment.randomBytes(SECRET_BYTES)
-  return new UserAccounts(tables, checks, () => key.bytes ?? ownSecret)
+  return new UserAccounts(tables, checks, () => key.decoySecret ?? ownSecret)
 }
 
 /** null: everybody may do everything. */

@@ -87,6 +87,11 @@ export class Login {
     else if (this.#exchange !== null || this.#isBusy || this.#delay !== null) this.#continue(exchange, frame)
     else {
       const apiKey = frame.length >= 2 ? readInt16(frame, 0) : -1
+      if (this.#session?.apiKeys?.has(apiKey) === false) {
+        this.#noteRefusal(`the session may not use API key ${apiKey}`)
+        exchange.closeConnection()
+        return false
+      }
       const isLasting = this.#endsMs === Number.POSITIVE_INFINITY
       if (this.#session !== null && isLasting) return true
       if (apiKey === HANDSHAKE.key) return this.#handshake(exchange, frame)

@@ -7,7 +7,7 @@ export const TAGS: Readonly<Record<string, string>> = {
   Delayed: 'List and cancel delayed records, which wait in a delay topic until they are due.',
   Locks: 'Acquire, renew and release distributed locks with leases and fencing tokens.',
   Webhooks: 'Deliver records from topics to HTTP endpoints, with signatures and retries.',
-  Access: 'Manage ACLs, roles and API keys.',
+  Access: 'Manage ACLs, roles, API keys and the cluster key.',
   Backups: 'Take consistent snapshots for backups. The `millrace backup` command uses these operations.',
   Broker: 'Health checks, metrics, profiling and API documentation for one broker.',
 }

@@ -259,6 +259,12 @@ export type CreatedApiKey = {
   "key": string
 }
 
+/** The cluster key was replaced. */
+export type ClusterKeyRotation = {
+  /** Always true. */
+  "rotated": boolean
+}
+
 export type SnapshotRequest = {
   /** Skip partitions that have had no leader for several seconds, instead of failing the backup snapshot. Partitions of internal topics are never skipped. */
   "partial"?: boolean
@@ -2109,6 +2115,22 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+  }
+  "/v1/cluster-key/rotate": {
+    get?: never
+    put?: never
+    /** Rotate the cluster key */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClusterKeyRotation } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
   }
   "/v1/backups/snapshots": {
     get?: never

@@ -77,12 +77,12 @@ describe('the audit log', () => {
     expect(events.at(-2)).toMatchObject({ user: 'alice', name: '(others)' })
   })
 
-  it('has nothing of what brokers do among themselves', async () => {
+  it('has the logins of brokers, but not the accesses that they forward', async () => {
     const broker = { principal: BROKER, clientHost: '10.0.0.2' }
     audit.decided(broker, 'create', 'topic', 't', true)
     audit.noteOnce(broker, { event: 'login', allowed: true, mechanism: 'X' })
     await pass(1_000)
-    expect(batches).toEqual([])
+    expect(written()).toMatchObject([{ event: 'login', user: 'BROKER', host: '10.0.0.2' }])
   })
 
   it('gives the same batch again until it is there, and then what came meanwhile', async () => {

@@ -93,7 +93,7 @@ export class AuditLog {
 
   /** Notes something each time. */
   note(actor: Actor, event: AuditEvent): void {
-    if (actor.principal !== BROKER) this.#add(fieldsOf(actor, event))
+    if (!isForwarded(actor, event)) this.#add(fieldsOf(actor, event))
   }
 
   /** Notes a change that was asked for by another protocol than Kafka's, and what it is about. */
@@ -113,7 +113,7 @@ export class AuditLog {
 
   /** Notes something at once, and what is the same in the next minute as one, with how often it came. */
   noteOnce(actor: Actor, event: AuditEvent): void {
-    if (actor.principal === BROKER) return
+    if (isForwarded(actor, event)) return
     const client = `${actor.principal.name} ${actor.clientHost}`
     const length = this.#lengths.get(client) ?? 0
     const fields = fieldsOf(actor, length < CLIENT_LENGTH_MAX ? event : withoutNames(event))
@@ -222,4 +222,9 @@ export class AuditLog {
     this.#waiting.push(told)
     this.#waitingBytes += told.value.length
   }
+}
+
+/** A broker accesses resources for a user, and the broker that authorized that user has audited the access. */
+function isForwarded({ principal }: Actor, { event }: AuditEvent): boolean {
+  return principal === BROKER && event === 'access'
 }

@@ -1,5 +1,6 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { BROKER } from '../../base/access.ts'
+import { API_TABLE } from '../../protocol/api.ts'
 import type { SaslClient, SaslExchange, SaslMechanism, SaslStep } from './mechanism.ts'
 
 /** The name of the mechanism between brokers. It is told to nobody: clients have no use for it. */
@@ -8,6 +9,16 @@ export const CLUSTER_MECHANISM = 'MILLRACE-CLUSTER'
 export const NONCE_BYTES = 32
 const PROOF_BYTES = 32
 const REFUSED: SaslStep = { kind: 'refused', message: 'Authentication failed: not a broker of this cluster' }
+
+/**
+ * The APIs with which the HTTP listener reads and writes records. A broker session can use no other, so the cluster key
+ * cannot change users, ACLs or configs, or delete topics.
+ */
+const BROKER_API_KEYS: ReadonlySet<number> = new Set(
+  (['ApiVersions', 'Metadata', 'InitProducerId', 'Produce', 'ListOffsets', 'Fetch'] as const).map(
+    (name) => API_TABLE[name].key,
+  ),
+)
 
 /** The key that the brokers of a cluster share, and what two of them have agreed on already. */
 interface ClusterProof {
@@ -26,7 +37,7 @@ export class ClusterMechanism implements SaslMechanism {
   readonly #key: () => Buffer | null
   readonly #randomBytes: (count: number) => Buffer
 
-  /** `key`: null while the cluster has none. */
+  /** `key` returns the same object until the key is rotated, and null while the cluster has none. */
   constructor(key: () => Buffer | null, randomBytes: (count: number) => Buffer) {
     this.#key = key
     this.#randomBytes = randomBytes
@@ -34,6 +45,7 @@ export class ClusterMechanism implements SaslMechanism {
 
   begin({ channelBinding: binding }: SaslClient): SaslExchange {
     const key = this.#key()
+    const isRevoked = (): boolean => this.#key() !== key
     const own = this.#randomBytes(NONCE_BYTES)
     let other: Buffer | null = null
     return {
@@ -49,7 +61,13 @@ export class ClusterMechanism implements SaslMechanism {
         }
         const expected = proofOf({ key, binding }, 'client', other, own)
         if (message.length !== PROOF_BYTES || !timingSafeEqual(message, expected)) return REFUSED
-        const session = { principal: BROKER, expiresMs: null, isByToken: false }
+        const session = {
+          principal: BROKER,
+          expiresMs: null,
+          isByToken: false,
+          apiKeys: BROKER_API_KEYS,
+          isRevoked,
+        }
         return { kind: 'authenticated', bytes: Buffer.alloc(0), session }
       },
     }

@@ -15,8 +15,13 @@ export interface SaslSession {
   readonly expiresMs: number | null
   /** It was a delegation token: such a session can't have further ones. */
   readonly isByToken: boolean
-  /** Whether its user or delegation token has been deleted. A password change does not end a Kafka session. */
+  /**
+   * Whether its user or delegation token has been deleted, or its cluster key rotated. A password change does not end a
+   * Kafka session.
+   */
   readonly isRevoked?: () => boolean
+  /** The only Kafka APIs that the session may use. Default: all. */
+  readonly apiKeys?: ReadonlySet<number>
 }
 
 /** The connection of a client that wants to authenticate. */

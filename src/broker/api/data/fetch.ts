@@ -23,6 +23,7 @@ import {
   type FetchTarget,
 } from './fetch-sessions.ts'
 import { type BrokersFor, leaderEndpoints } from './leader-hints.ts'
+import { readMetadata } from './read-metadata.ts'
 import { DEBUGGING_REPLICA_ID, type ReadReplicas } from './read-replicas.ts'
 
 type FetchRequest = RequestOf<'Fetch'>
@@ -241,7 +242,10 @@ class PendingFetch {
       }
       if (this.#isSentElsewhere(partition, target, response)) continue
       const bytesMax = Math.min(target.maxBytes, budget)
-      const pending = partition.read(target.fetchOffset, bytesMax, this.#isolation, bytes === 0)
+      const pending =
+        partition.topic === METADATA_TOPIC
+          ? readMetadata(partition, target.fetchOffset, bytesMax, bytes === 0)
+          : partition.read(target.fetchOffset, bytesMax, this.#isolation, bytes === 0)
       const read = pending instanceof Promise ? await pending : pending
       fill(response, read)
       if (read.errorCode === ERROR_CODES.OFFSET_OUT_OF_RANGE && target.fetchOffset > partition.log.endOffset)

@@ -1,0 +1,43 @@
+import { expect, it } from 'vitest'
+import { EventBatches, visitBatch } from '../../machine/event-batches.ts'
+import { checkBatchCrc } from '../../protocol/record-batch.ts'
+import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'
+import { CLUSTER_KEY_ENTRY, redactMetadata } from './redacted-metadata.ts'
+
+function eventsWith(secret: string): MetadataEvent[] {
+  const entry = { resource: 'access', name: CLUSTER_KEY_ENTRY } as const
+  const texts = ['key', 'decoy'].map((name) => [name, secret] as const)
+  return [
+    { kind: 'configs-changed', resource: 'group', name: CLUSTER_KEY_ENTRY, changes: [['a', 'kept']] },
+    { kind: 'configs-changed', ...entry, changes: [...texts, ['removed', null]] },
+    { kind: 'producer-ids-allocated', brokerId: 1, end: 1_000 },
+    { kind: 'configs-known', ...entry, configs: texts },
+  ]
+}
+
+function batchOf(events: readonly MetadataEvent[]): Buffer {
+  const batches = new EventBatches(metadataEventCodec, 10_000)
+  batches.add(events, 0)
+  return batches.take()[0]!
+}
+
+it('removes the cluster key from changes and checkpoints, and leaves the original batches as they are', () => {
+  const batch = batchOf(eventsWith('secret'))
+  const original = Buffer.concat([batch, batch])
+  const second = redactMetadata(original)!.subarray(batch.length)
+  const events: MetadataEvent[] = []
+  visitBatch(second, metadataEventCodec, {
+    event: (event) => events.push(event),
+    eventInTransaction() {},
+    marker() {},
+  })
+  expect(events).toEqual(eventsWith('******'))
+  expect(checkBatchCrc(second, 0)).toBe(true)
+  expect(original).toEqual(Buffer.concat([batch, batch]))
+})
+
+it('returns nothing of a corrupt batch', () => {
+  const batch = batchOf(eventsWith('secret').slice(1, 2))
+  batch[batch.indexOf(CLUSTER_KEY_ENTRY)]! ^= 1
+  expect(redactMetadata(batch)).toBeNull()
+})
