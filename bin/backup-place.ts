@@ -9,13 +9,14 @@ import { openStore } from '../src/backup/store/open-store.ts'
 import type { Cluster } from '../src/client/cluster.ts'
 import type { Compactions, Snapshot } from '../src/http-client/generated/paths.ts'
 import { StorageError } from '../src/storage/files/storage-error.ts'
+import { type KeyOptions, repositoryKey, withKeyOptions } from './backup-key.ts'
 import { BrokerHttp, type HttpOption, problemError } from './broker-http.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_USAGE } from './exit-code.ts'
 import type { Io } from './io.ts'
 import { parseDirectory } from './parse.ts'
 
 /** The options of all commands that have to do with backups: how their place is reached. */
-export interface PlaceOptions {
+export interface PlaceOptions extends KeyOptions {
   readonly endpoint?: string
   readonly region?: string
 }
@@ -40,7 +41,7 @@ export function withPartialOption(command: Command): Command {
 
 /** Adds the argument and the options that say where backups are. */
 export function withPlace(command: Command): Command {
-  return command
+  return withKeyOptions(command)
     .argument('<repository>', 'backup repository: a directory or s3://BUCKET/PREFIX', parsePlace)
     .option('--endpoint <url>', 'URL of an S3-compatible store, such as MinIO (default: $AWS_ENDPOINT_URL)')
     .option('--region <name>', 'S3 region (default: from the AWS environment variables or config files)')
@@ -61,12 +62,37 @@ export function parseRate(text: string): number {
   return rate
 }
 
-/** Runs `work` on the backups at a place; what goes wrong there becomes a CliError. */
-export async function withRepository<Result>(
+/** Runs `work` on an existing repository, which is decrypted with the key from the options. Throws CliError. */
+export function withRepository<Result>(
+  io: Io,
+  place: string,
+  options: PlaceOptions,
+  work: (repository: Repository) => Promise<Result>,
+): Promise<Result> {
+  return withStore(io, place, options, async (store) => work(await openRepository(io, store, options, false)))
+}
+
+/** Reads the key and opens the repository. With `isForBackup`, the caller must hold the store's lock. */
+export async function openRepository(
+  io: Io,
+  store: ObjectStore,
+  options: KeyOptions,
+  isForBackup: boolean,
+): Promise<Repository> {
+  const key = await repositoryKey(io, options)
+  return Repository.open(store, {
+    key,
+    isForBackup,
+    randomBytes: (count) => io.environment.randomBytes(count),
+  })
+}
+
+/** Runs `work` on the raw objects of a repository. Store errors become a CliError. */
+export async function withStore<Result>(
   io: Io,
   place: string,
   { endpoint, region }: PlaceOptions,
-  work: (repository: Repository) => Promise<Result>,
+  work: (store: ObjectStore) => Promise<Result>,
 ): Promise<Result> {
   const found = place.startsWith('s3://') ? place : resolve(place)
   const { AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL } = io.variables
@@ -74,7 +100,7 @@ export async function withRepository<Result>(
   if (place.startsWith('s3://')) io.variables[NO_NODE_WARNING] ??= 'true'
   const options = { endpoint: endpoint ?? AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL, region }
   try {
-    return await work(new Repository(await openStore(found, options, io.environment)))
+    return await work(await openStore(found, options, io.environment))
   } catch (error) {
     throw asCliError(error)
   }

@@ -4,19 +4,20 @@ import { takeBackup } from '../../src/backup/backup-run.ts'
 import type { Backup } from '../../src/backup/repository/manifest.ts'
 import type { Repository } from '../../src/backup/repository/repository.ts'
 import { type KeepPolicy, unwanted } from '../../src/backup/retention.ts'
-import { StoreError, type StoreLock } from '../../src/backup/store/object-store.ts'
+import { type ObjectStore, StoreError, type StoreLock } from '../../src/backup/store/object-store.ts'
 import { ClientError } from '../../src/client/client-error.ts'
 import { hasKeepOptions, type KeepOptions, keepPolicyOf, withKeepOptions } from '../backup-keep.ts'
 import {
   asCliError,
   lockStore,
+  openRepository,
   type PartialOption,
   type PlaceOptions,
   parseRate,
   sourceOf,
   withPartialOption,
   withPlace,
-  withRepository,
+  withStore,
 } from '../backup-place.ts'
 import { ageOf, shownBackup, toldBackup, toldBehind } from '../backup-told.ts'
 import { type HttpOption, withHttpOption } from '../broker-http.ts'
@@ -42,10 +43,12 @@ const AGAIN_MS_MAX = 10_000
 class Schedule {
   readonly #io: Io
   readonly #json: boolean
-  readonly #repository: Repository
+  readonly #store: ObjectStore
   readonly #options: ScheduleOptions
   readonly #policy: KeepPolicy
   #lock: StoreLock | null = null
+  /** Opened under the lock. It keeps the data key, so a key rotation does not interrupt the schedule. */
+  #repository: Repository | null = null
   #lastMs: number | null = null
   #behindCount = 0
   #failureCount = 0
@@ -54,10 +57,10 @@ class Schedule {
   #isStopped = false
   #wake: () => void = () => {}
 
-  constructor(io: Io, json: boolean, repository: Repository, options: ScheduleOptions) {
+  constructor(io: Io, json: boolean, store: ObjectStore, options: ScheduleOptions) {
     this.#io = io
     this.#json = json
-    this.#repository = repository
+    this.#store = store
     this.#options = options
     this.#policy = hasKeepOptions(options) ? keepPolicyOf(options) : KEPT
   }
@@ -85,8 +88,8 @@ class Schedule {
   async #round(): Promise<number> {
     const { environment } = this.#io
     try {
-      await this.#holdLock()
-      const backup = await this.#backup()
+      const repository = await this.#lockedRepository()
+      const backup = await this.#backup(repository)
       this.#lastMs = backup.takenAtMs
       this.#behindCount = backup.behindCount
       this.#hasWorked = true
@@ -95,9 +98,11 @@ class Schedule {
       else this.#io.note(toldBackup(backup))
       const behind = toldBehind(backup)
       if (behind !== null) this.#io.note(behind)
-      if (environment.monotonicMs() - this.#prunedMs >= PRUNED_MS) await this.#prune()
+      if (environment.monotonicMs() - this.#prunedMs >= PRUNED_MS) await this.#prune(repository)
       return this.#options.every
     } catch (caught) {
+      // The repository may have been emptied or replaced.
+      if (caught instanceof StoreError && caught.fault !== 'unavailable') this.#repository = null
       const error = asCliError(caught)
       if (!(error instanceof CliError || error instanceof ClientError)) throw error
       if (!this.#hasWorked && isFinal(error)) throw error
@@ -110,28 +115,29 @@ class Schedule {
     }
   }
 
-  async #holdLock(): Promise<void> {
-    if (this.#lock?.isHeld === true) return
-    await this.#lock?.release()
-    this.#lock = null
-    // Another schedule may run elsewhere, and this one take over when that ends.
-    this.#lock = await lockStore(
-      this.#io,
-      this.#repository.store,
-      Number.POSITIVE_INFINITY,
-      () => this.#isStopped,
-    )
-    const last = (await this.#repository.heads((fault) => this.#io.note(fault))).at(-1)
+  async #lockedRepository(): Promise<Repository> {
+    if (this.#lock?.isHeld !== true) {
+      await this.#lock?.release()
+      this.#lock = null
+      this.#repository = null
+      // Another schedule may run elsewhere, and this one take over when that ends.
+      this.#lock = await lockStore(this.#io, this.#store, Number.POSITIVE_INFINITY, () => this.#isStopped)
+    }
+    if (this.#repository !== null) return this.#repository
+    const repository = await openRepository(this.#io, this.#store, this.#options, true)
+    const last = (await repository.heads((fault) => this.#io.note(fault))).at(-1)
     this.#lastMs = last?.takenAtMs ?? null
     this.#behindCount = last?.behindCount ?? 0
+    this.#repository = repository
+    return repository
   }
 
-  async #backup(): Promise<Backup> {
+  async #backup(repository: Repository): Promise<Backup> {
     const { rate, bootstrap, partial = false } = this.#options
     const cluster = await openCluster(this.#io, bootstrap)
     try {
       return await takeBackup({
-        ...{ repository: this.#repository, lock: this.#lock!, environment: this.#io.environment },
+        ...{ repository, lock: this.#lock!, environment: this.#io.environment },
         source: sourceOf(this.#io, cluster, this.#options),
         ...{ bytesPerSecond: rate ?? null, isPartial: partial },
       })
@@ -140,10 +146,10 @@ class Schedule {
     }
   }
 
-  async #prune(): Promise<void> {
+  async #prune(repository: Repository): Promise<void> {
     try {
-      const gone = unwanted(await this.#repository.heads(), this.#policy, this.#io.environment.wallMs())
-      await this.#repository.delete(gone, () => this.#lock!.isHeld)
+      const gone = unwanted(await repository.heads(), this.#policy, this.#io.environment.wallMs())
+      await repository.delete(gone, () => this.#lock!.isHeld)
     } catch (error) {
       // The backup that was just taken is good, and the next one is due as usual.
       if (!(error instanceof StoreError) || error.fault !== 'damaged') throw error
@@ -203,8 +209,13 @@ async function backupSchedule(
   options: ScheduleOptions,
 ): Promise<number> {
   io.yieldToOthers()
-  return withRepository(io, place, options, async (repository) => {
-    const schedule = new Schedule(io, json, repository, options)
+  return withStore(io, place, options, async (store) => {
+    // A standby must report a wrong key now, not when it takes over.
+    await openRepository(io, store, options, false).catch((error: unknown) => {
+      const shown = asCliError(error)
+      if (!(shown instanceof CliError) || isFinal(shown)) throw shown
+    })
+    const schedule = new Schedule(io, json, store, options)
     const unsubscribe = io.onInterrupt(() => schedule.stop())
     try {
       await schedule.run()

@@ -6,6 +6,7 @@ import { verify } from '../../src/backup/verify.ts'
 import { type KeepOptions, keepPolicyOf, withKeepOptions } from '../backup-keep.ts'
 import {
   lockStore,
+  openRepository,
   type PartialOption,
   type PlaceOptions,
   parseRate,
@@ -13,6 +14,7 @@ import {
   withPartialOption,
   withPlace,
   withRepository,
+  withStore,
 } from '../backup-place.ts'
 import { behindNames, countText, shownBackup, toldBackup, toldBehind } from '../backup-told.ts'
 import { type HttpOption, withHttpOption } from '../broker-http.ts'
@@ -24,6 +26,7 @@ import type { Session } from '../session.ts'
 import { renderTable } from '../table.ts'
 import type { Wiring } from '../wiring.ts'
 import { backupRestoreCommand } from './backup-restore.ts'
+import { backupRotateKeyCommand } from './backup-rotate-key.ts'
 import { backupScheduleCommand } from './backup-schedule.ts'
 
 interface CreateOptions extends PlaceOptions, HttpOption, PartialOption {
@@ -38,10 +41,11 @@ async function backupCreate(
   { rate, wait, partial = false, ...options }: CreateOptions,
 ): Promise<number> {
   io.yieldToOthers()
-  const backup = await withRepository(io, place, options, async (repository) => {
-    const lock = await lockStore(io, repository.store, wait)
+  const backup = await withStore(io, place, options, async (store) => {
+    const lock = await lockStore(io, store, wait)
     const progress = new Progress(io, 'backup')
     try {
+      const repository = await openRepository(io, store, options, true)
       return await takeBackup({
         ...{ repository, lock, environment: io.environment, bytesPerSecond: rate ?? null },
         ...{ source: sourceOf(io, cluster, options), isPartial: partial },
@@ -157,10 +161,14 @@ export function backupCommands(program: Command, wiring: Wiring): void {
     .action((place: string, options: CreateOptions) =>
       wiring.client(create, (session) => backupCreate(session, place, options)),
     )
+  wiring.details(
+    create,
+    'If you pass a key for the first backup, the repository is encrypted with AES-256-GCM, and every later command needs the key. A key is 32 random bytes in base64 or hex.',
+  )
   wiring.example(
     create,
     'millrace backup create /mnt/backups/orders',
-    'millrace backup create s3://backups/orders --rate 50M',
+    'millrace backup create s3://backups/orders --rate 50M --key-file backup.key',
   )
   backupScheduleCommand(backup, wiring)
   const list = withPlace(backup.command('list'))
@@ -192,4 +200,5 @@ export function backupCommands(program: Command, wiring: Wiring): void {
       wiring.local(prune, (io, json) => backupPrune(io, json, place, options)),
     )
   wiring.example(prune, 'millrace backup prune /mnt/backups/orders --keep-within 2d --keep-daily 30')
+  backupRotateKeyCommand(backup, wiring)
 }

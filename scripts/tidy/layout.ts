@@ -295,7 +295,11 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:fs/promises'],
     calls: ['process'],
   },
-  { files: ['src/backup/repository/manifest.ts'], modules: ['node:zlib'] },
+  {
+    files: ['src/backup/repository/manifest.ts', 'src/backup/repository/untrusted.ts'],
+    modules: ['node:zlib'],
+  },
+  { files: ['src/backup/store/encrypted-store.ts'], modules: ['node:crypto'] },
   { files: ['src/backup/repository/pack.ts'], modules: ['node:crypto', 'node:zlib'] },
   { files: ['src/backup/repository/pack-reader.ts'], modules: ['node:crypto'] },
   { files: ['src/backup/store/s3-store.ts'], modules: ['node:stream'] },

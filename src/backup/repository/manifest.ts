@@ -1,6 +1,15 @@
-import { gunzipSync, gzipSync } from 'node:zlib'
+import { gzipSync } from 'node:zlib'
+import { topicNameFault } from '../../broker/metadata/topic-name.ts'
 import { StoreError } from '../store/object-store.ts'
-import { digestOf, type PackRef, type PartitionRef } from './pack.ts'
+import { digestOf, PACK_NAME, type PackRef, type PartitionRef } from './pack.ts'
+import {
+  DIGEST,
+  DOCUMENT_BYTES_MAX,
+  OFFSET_MAX,
+  PARTITION_MAX,
+  TOPIC_ID,
+  UntrustedJson,
+} from './untrusted.ts'
 
 /** A partition as it is in a backup: its records from `startOffset` to before `endOffset`. */
 export interface BackedPartition extends PartitionRef {
@@ -42,16 +51,6 @@ export interface Backup extends BackupHead {
   readonly sweptAtMs: number
 }
 
-type Row = [
-  partition: number,
-  leaderEpoch: number,
-  startOffset: number,
-  endOffset: number,
-  since: number,
-  lastEpoch: number,
-  isBehind?: 1,
-]
-
 /** Where backups are in a store. */
 export const BACKUPS = 'backups/'
 /** The most bytes of a head, with its end of line. */
@@ -60,6 +59,15 @@ export const HEAD_BYTES_MAX = 4096
 const NAMED_BYTES_MAX = 2048
 const FORMAT = 1
 const SEQUENCE_DIGITS = 10
+const BACKUP_KEY = new RegExp(`^${BACKUPS}\\d{${SEQUENCE_DIGITS}}$`)
+/** Text that is safe to print: no control characters. */
+const PRINTABLE = /^\P{C}{1,300}$/u
+/** The last time that a Date can hold. */
+const TIME_MS_MAX = 8.64e15
+/** Leaves space in an int32 for the terms that a restore skips. */
+export const EPOCH_MAX = 2 ** 31 - 1_000_000
+/** The most offsets in one partition. A restore writes an empty batch for every 2^31 offsets that have no records. */
+const OFFSET_COUNT_MAX = 2 ** 46
 
 /** The key of a backup in its store: keys are in the order of time, whatever clocks say. */
 export function backupKey(sequence: number): string {
@@ -68,7 +76,7 @@ export function backupKey(sequence: number): string {
 
 /** Whether a key is that of a backup, and not of a file that somebody else has put there. */
 export function isBackupKey(key: string): boolean {
-  return key === backupKey(Number(key.slice(BACKUPS.length)))
+  return BACKUP_KEY.test(key)
 }
 
 /** The part of a head that tells of partitions which are behind. */
@@ -109,36 +117,48 @@ export function encodeBackup({ partitions, packs, sweptAtMs, ...head }: Backup):
   return Buffer.concat([Buffer.from(`${line}\n`), body])
 }
 
-function headDigestOf(head: BackupHead): string {
+function headDigestOf(head: object): string {
   return digestOf(Buffer.from(JSON.stringify(head)))
 }
 
-/** Reads the first line of a backup; the position behind it, and the digest of the rest. @throws StoreError `damaged` */
+/**
+ * Reads and validates the first line of the manifest that is stored as `key` in the repository at `url`. Also returns the
+ * position and the digest of the rest. @throws StoreError `damaged`
+ */
 export function decodeHead(
   bytes: Buffer,
-  name: string,
-): { readonly head: BackupHead; readonly end: number; readonly bodyDigest: string } {
-  const end = bytes.indexOf('\n') + 1
-  const { format, bodyDigest, headDigest, ...head } = lineOf(bytes.toString('utf8', 0, end), name)
-  if (format > FORMAT)
+  url: string,
+  key: string,
+): { readonly head: BackupHead; readonly end: number; readonly bodyDigest: unknown } {
+  const name = `${url}/${key}`
+  const end = bytes.subarray(0, HEAD_BYTES_MAX).indexOf('\n') + 1
+  const { format, bodyDigest, headDigest, ...line } = lineOf(bytes.toString('utf8', 0, end), name)
+  if (typeof format === 'number' && format > FORMAT)
     throw new StoreError(
       'refused',
       `${name} was written by a newer version of Millrace; upgrade to read this backup`,
     )
-  if (format !== FORMAT || (headDigest !== undefined && headDigest !== headDigestOf(head)))
+  // The first backups had no header digest.
+  if (format !== FORMAT || (headDigest !== undefined && headDigest !== headDigestOf(line)))
     throw new StoreError('damaged', `${name} is corrupt: header checksum mismatch`)
+  const json = new UntrustedJson(name)
+  const { sequence, clusterId, takenAtMs, partitionCount, byteLength, newBytes, behindCount, behind } = line
+  const head = {
+    sequence: json.integer(sequence, 'backup number', 1, 10 ** SEQUENCE_DIGITS - 1),
+    clusterId: json.string(clusterId, 'cluster ID', PRINTABLE),
+    takenAtMs: json.integer(takenAtMs, 'creation time', 0, TIME_MS_MAX),
+    partitionCount: json.integer(partitionCount, 'partition count'),
+    byteLength: json.integer(byteLength, 'size'),
+    newBytes: json.integer(newBytes, 'size'),
+    behindCount: json.integer(behindCount, 'partition count'),
+    behind: json.array(behind, 'partition list').map((one) => json.string(one, 'partition name', PRINTABLE)),
+  }
+  // Pruning deletes by this number, so a copied manifest must not stand for another backup.
+  if (backupKey(head.sequence) !== key) throw json.invalid('backup number')
   return { head, end, bodyDigest }
 }
 
-/** The first line of a backup. */
-interface HeadLine extends BackupHead {
-  readonly format: number
-  readonly bodyDigest: string
-  /** The first backups had none. */
-  readonly headDigest?: string
-}
-
-function lineOf(text: string, name: string): HeadLine {
+function lineOf(text: string, name: string): Readonly<Record<string, unknown>> {
   try {
     return { ...JSON.parse(text) }
   } catch (error) {
@@ -146,21 +166,52 @@ function lineOf(text: string, name: string): HeadLine {
   }
 }
 
-/** Reads a backup. @throws StoreError `damaged` */
-export function decodeBackup(bytes: Buffer, name: string): Backup {
-  const { head, end, bodyDigest } = decodeHead(bytes, name)
+/** Reads and validates the manifest that is stored as `key` in the repository at `url`. @throws StoreError `damaged` */
+export function decodeBackup(bytes: Buffer, url: string, key: string): Backup {
+  const name = `${url}/${key}`
+  const { head, end, bodyDigest } = decodeHead(bytes, url, key)
   const body = bytes.subarray(end)
   if (digestOf(body) !== bodyDigest) throw new StoreError('damaged', `${name} is corrupt: checksum mismatch`)
-  const { topics, packs, sweptAtMs } = JSON.parse(gunzipSync(body).toString()) as {
-    readonly topics: [topic: string, topicId: string, rows: Row[]][]
-    readonly packs: PackRef[]
-    readonly sweptAtMs: number
-  }
-  const partitions = topics.flatMap(([topic, topicId, rows]) =>
-    rows.map(([partition, leaderEpoch, startOffset, endOffset, since, lastEpoch, isBehind]) => ({
-      ...{ topic, topicId, partition, leaderEpoch, startOffset, endOffset, since, lastEpoch },
+  const json = new UntrustedJson(name)
+  const { topics, packs: refs, sweptAtMs } = json.object(json.parse(body), 'content')
+  const partitions = json.array(topics, 'topic list').flatMap((topic) => partitionsOf(json, topic))
+  const packs = json.array(refs, 'pack list').map((pack) => packOf(json, pack))
+  if (new Set(partitions.map(({ topicId, partition }) => `${topicId}-${partition}`)).size < partitions.length)
+    throw json.invalid('partition list')
+  if (new Set(packs.map((pack) => pack.name)).size < packs.length) throw json.invalid('pack list')
+  return { ...head, partitions, packs, sweptAtMs: json.integer(sweptAtMs, 'sweep time', 0, TIME_MS_MAX) }
+}
+
+function partitionsOf(json: UntrustedJson, entry: unknown): BackedPartition[] {
+  const [topic, id, rows] = json.array(entry, 'topic')
+  if (typeof topic !== 'string' || topicNameFault(topic) !== null) throw json.invalid('topic name')
+  const topicId = json.string(id, 'topic ID', TOPIC_ID)
+  return json.array(rows, 'partition list').map((row) => {
+    const [partition, leaderEpoch, start, end, since, lastEpoch, isBehind] = json.array(row, 'partition')
+    const startOffset = json.integer(start, 'start offset', 0, OFFSET_MAX)
+    const endOffsetMax = Math.min(OFFSET_MAX, startOffset + OFFSET_COUNT_MAX)
+    return {
+      topic,
+      topicId,
+      partition: json.integer(partition, 'partition number', 0, PARTITION_MAX),
+      leaderEpoch: json.integer(leaderEpoch, 'leader epoch', 0, EPOCH_MAX),
+      startOffset,
+      endOffset: json.integer(end, 'end offset', startOffset, endOffsetMax),
+      since: json.integer(since, 'pack order'),
+      lastEpoch: json.integer(lastEpoch, 'leader epoch', -1, EPOCH_MAX),
       isBehind: isBehind === 1,
-    })),
-  )
-  return { ...head, partitions, packs, sweptAtMs }
+    }
+  })
+}
+
+function packOf(json: UntrustedJson, entry: unknown): PackRef {
+  const { name, order, level, byteLength, indexLength, indexDigest } = json.object(entry, 'pack')
+  return {
+    name: json.string(name, 'pack name', PACK_NAME),
+    order: json.integer(order, 'pack order'),
+    level: json.integer(level, 'pack level'),
+    byteLength: json.integer(byteLength, 'pack size', 0, OFFSET_MAX),
+    indexLength: json.integer(indexLength, 'pack index size', 1, DOCUMENT_BYTES_MAX),
+    indexDigest: json.string(indexDigest, 'pack checksum', DIGEST),
+  }
 }

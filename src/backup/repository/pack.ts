@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto'
-import { gunzipSync, gzipSync } from 'node:zlib'
+import { gzipSync } from 'node:zlib'
 import { type ObjectStore, StoreError } from '../store/object-store.ts'
 import { ByteChannel } from './byte-channel.ts'
+import { DIGEST, OFFSET_MAX, PARTITION_MAX, TOPIC_ID, UntrustedJson } from './untrusted.ts'
 
 /** The partition that bytes are of. */
 export interface PartitionRef {
@@ -22,7 +23,7 @@ export interface Extent extends PartitionRef {
 
 /** Whether a key is that of a pack, and not of a file that somebody else has put there. */
 export function isPackKey(key: string): boolean {
-  return new RegExp(`^${PACKS}[0-9a-f]{${2 * NAME_BYTES}}$`).test(key)
+  return key.startsWith(PACKS) && PACK_NAME.test(key.slice(PACKS.length))
 }
 
 /** A pack as a backup names it. */
@@ -42,6 +43,8 @@ export interface PackRef {
 /** Where packs are in a store. */
 export const PACKS = 'packs/'
 const NAME_BYTES = 12
+/** Pack names are random, so they reveal nothing about the content. */
+export const PACK_NAME = new RegExp(`^[0-9a-f]{${2 * NAME_BYTES}}$`)
 
 /** The order of partitions in a pack. */
 export function comparePartitions(one: PartitionRef, other: PartitionRef): number {
@@ -137,10 +140,23 @@ export class PackWriter {
 export async function readExtents(store: ObjectStore, pack: PackRef): Promise<Extent[]> {
   const index = await store.get(`${PACKS}${pack.name}`, pack.byteLength, pack.indexLength)
   if (digestOf(index) !== pack.indexDigest) throw damaged(store, pack, 'its index')
-  const rows = JSON.parse(gunzipSync(index).toString()) as Row[]
-  return rows.map(([topicId, partition, from, to, position, byteLength, digest]) => ({
-    ...{ topicId, partition, from, to, position, byteLength, digest },
-  }))
+  const json = new UntrustedJson(`${store.url}/${PACKS}${pack.name}`)
+  let end = 0
+  return json.array(json.parse(index), 'index').map((row) => {
+    const [topicId, partition, from, to, position, byteLength, digest] = json.array(row, 'extent')
+    // Extents must not overlap, or a small pack could expand without limit.
+    const start = json.integer(position, 'extent position', end, pack.byteLength)
+    end = start + json.integer(byteLength, 'extent size', 0, pack.byteLength - start)
+    return {
+      topicId: json.string(topicId, 'topic ID', TOPIC_ID),
+      partition: json.integer(partition, 'partition number', 0, PARTITION_MAX),
+      from: json.integer(from, 'offset', 0, OFFSET_MAX),
+      to: json.integer(to, 'offset', 0, OFFSET_MAX),
+      position: start,
+      byteLength: end - start,
+      digest: json.string(digest, 'extent checksum', DIGEST),
+    }
+  })
 }
 
 /** The error for a part of a pack that is not what was written. */

@@ -1,4 +1,6 @@
+import { EncryptedStore, KEY_BYTES } from '../store/encrypted-store.ts'
 import { type ObjectStore, type StoredObject, StoreError } from '../store/object-store.ts'
+import { listWrappedKeys, unwrapDataKey, wrapDataKey } from './data-key.ts'
 import {
   BACKUPS,
   type Backup,
@@ -11,6 +13,7 @@ import {
   isBackupKey,
 } from './manifest.ts'
 import { isPackKey, PACKS, type PackRef } from './pack.ts'
+import { DOCUMENT_BYTES_MAX } from './untrusted.ts'
 
 /** Objects that are asked for at a time. */
 const ASKED_MAX = 16
@@ -53,12 +56,48 @@ async function unlessDamaged<Result>(
   }
 }
 
+/** The key and intent with which a repository is opened. */
+interface OpenOptions {
+  /** The operator's encryption key, or null for an unencrypted repository. */
+  readonly key: Buffer | null
+  /** Creates the data key of an empty repository. The caller must hold the store's lock. */
+  readonly isForBackup: boolean
+  readonly randomBytes: (count: number) => Buffer
+}
+
 /** The backups of one cluster in a store. Reading needs no lock; who writes or deletes holds the store's. */
 export class Repository {
+  /** Encrypts and decrypts transparently if the repository is encrypted. */
   readonly store: ObjectStore
 
+  /** Reads `store` as it is. Use `open` if it may be encrypted. */
   constructor(store: ObjectStore) {
     this.store = store
+  }
+
+  /**
+   * Opens a repository. The caller's key decides whether it is encrypted, never the stored objects: with a key, nothing
+   * unauthenticated is read and no plaintext is written. @throws StoreError
+   */
+  static async open(store: ObjectStore, { key, isForBackup, randomBytes }: OpenOptions): Promise<Repository> {
+    const unencrypted = new Repository(store)
+    const names = await listWrappedKeys(store)
+    if (key === null) {
+      if (names.length === 0) return unencrypted
+      throw new StoreError(
+        'refused',
+        `backup repository ${store.url} is encrypted; pass its key with --key-file or --key-command`,
+      )
+    }
+    if (names.length === 0 && (await unencrypted.#backups()).length > 0)
+      throw new StoreError(
+        'refused',
+        `an encryption key was given, but backup repository ${store.url} is not encrypted. If it was encrypted before, its keys/ folder was deleted or its content was replaced. To start encrypting, use a new repository`,
+      )
+    const isNew = names.length === 0
+    const dataKey = isNew ? randomBytes(KEY_BYTES) : await unwrapDataKey(store, names, key, randomBytes)
+    if (isNew && isForBackup) await wrapDataKey(store, dataKey, key, randomBytes)
+    return new Repository(new EncryptedStore(store, dataKey, randomBytes))
   }
 
   /**
@@ -70,7 +109,7 @@ export class Repository {
       const bytes = await this.#unlessMissing(() => this.store.get(key, 0, HEAD_BYTES_MAX))
       return bytes === null
         ? null
-        : unlessDamaged(async () => decodeHead(bytes, this.#nameOf(key)).head, onDamaged)
+        : unlessDamaged(async () => decodeHead(bytes, this.store.url, key).head, onDamaged)
     })
     return heads.filter((head) => head !== null)
   }
@@ -124,12 +163,27 @@ export class Repository {
   }
 
   async #read(key: string, byteLength: number): Promise<Backup> {
-    return decodeBackup(await this.store.get(key, 0, byteLength), this.#nameOf(key))
+    if (byteLength > DOCUMENT_BYTES_MAX)
+      throw new StoreError(
+        'damaged',
+        `${this.#nameOf(key)} is corrupt: a manifest has at most ${DOCUMENT_BYTES_MAX} bytes`,
+      )
+    return decodeBackup(await this.store.get(key, 0, byteLength), this.store.url, key)
   }
 
   /** Makes a backup one of the repository's, at once and for good. `exists`: somebody else has written one of its number. */
   async commit(backup: Backup): Promise<void> {
-    await this.store.put(backupKey(backup.sequence), encodeBackup(backup))
+    const { store } = this
+    const key = backupKey(backup.sequence)
+    const bytes = encodeBackup(backup)
+    // A backup must not succeed if a restore would reject its manifest or could not decrypt it.
+    decodeBackup(bytes, store.url, key)
+    if (store instanceof EncryptedStore && (await listWrappedKeys(store)).length === 0)
+      throw new StoreError(
+        'missing',
+        `the keys/ folder of backup repository ${store.url} was deleted, so its backups cannot be decrypted; restore that folder or back up to a new repository`,
+      )
+    await store.put(key, bytes)
   }
 
   /**

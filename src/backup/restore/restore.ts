@@ -4,7 +4,11 @@ import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../base/replic
 import { Turn } from '../../base/turn.ts'
 import { uuidFromString } from '../../base/uuid.ts'
 import { effectiveOverrides } from '../../broker/metadata/internal-configs.ts'
-import { METADATA_TOPIC, TRANSACTION_TOPIC } from '../../broker/metadata/internal-topics.ts'
+import {
+  METADATA_TOPIC,
+  METADATA_TOPIC_ID,
+  TRANSACTION_TOPIC,
+} from '../../broker/metadata/internal-topics.ts'
 import { MetadataState } from '../../broker/metadata/metadata-image.ts'
 import { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { topicConfigOf } from '../../broker/options/topic-config.ts'
@@ -28,7 +32,7 @@ import { type ObjectStore, StoreError } from '../store/object-store.ts'
 import { impatientDisk, isForLackOfRoom } from './impatient-disk.ts'
 import { OpenTransactions } from './open-transactions.ts'
 import { RestoredLog } from './restored-log.ts'
-import { applyBatch, newMetadata } from './restored-metadata.ts'
+import { applyBatch, checkMetadata, newMetadata } from './restored-metadata.ts'
 import { wholeBatches } from './whole-batches.ts'
 
 const TAIL_CACHE_BYTES = 1024 * 1024
@@ -125,7 +129,7 @@ async function metadataOf({
   nodeId,
 }: RestoreSettings): Promise<{ readonly state: MetadataState; readonly byteLength: number }> {
   const metadata = backup.partitions.find(({ topic }) => topic === METADATA_TOPIC)
-  if (metadata === undefined)
+  if (metadata?.partition !== 0 || uuidFromString(metadata.topicId) !== METADATA_TOPIC_ID)
     throw new StoreError(
       'damaged',
       'the backup cannot be restored because it does not contain the cluster metadata log',
@@ -139,10 +143,11 @@ async function metadataOf({
     for (const extent of await readExtents(store, pack)) {
       if (all.ownerOf(pack, extent) !== null) byteLength += extent.byteLength
       if (live.ownerOf(pack, extent) === null) continue
-      for await (const batch of wholeBatches(reader.read(extent)))
+      for await (const batch of wholeBatches(reader.read(extent), `${METADATA_TOPIC} [0]`))
         applyBatch(state, batch, metadata.startOffset)
     }
   }
+  checkMetadata(state, backup.partitions)
   return { state, byteLength }
 }
 
@@ -235,9 +240,10 @@ class Restore {
     for (const pack of backup.packs) {
       const reader = new PackReader(store, pack)
       for (const extent of await readExtents(store, pack)) {
-        if (live.ownerOf(pack, extent) === null) continue
+        const owner = live.ownerOf(pack, extent)
+        if (owner === null) continue
         const restored = this.#logs.get(keyOf(extent))!
-        for await (const batch of wholeBatches(reader.read(extent))) {
+        for await (const batch of wholeBatches(reader.read(extent), `${owner.topic} [${owner.partition}]`)) {
           await this.#taking(restored.log)
           if (await restored.append(batch)) this.#transactions.get(restored)?.apply(batch)
           this.#byteLength += batch.length

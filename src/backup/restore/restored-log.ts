@@ -12,11 +12,10 @@ import {
   batchProducerEpoch,
   batchProducerId,
   checkBatchCrc,
-  checkBatchShape,
   stampBatch,
 } from '../../protocol/record-batch.ts'
 import type { Log, LogHooks } from '../../storage/log/log.ts'
-import type { BackedPartition } from '../repository/manifest.ts'
+import { type BackedPartition, EPOCH_MAX } from '../repository/manifest.ts'
 import { StoreError } from '../store/object-store.ts'
 
 /**
@@ -24,6 +23,8 @@ import { StoreError } from '../store/object-store.ts'
  * would else pass over new ones. As many as it has are left out where that is more.
  */
 const OFFSETS_SKIPPED_MIN = 1_000_000_000
+/** Bounds the empty batches that fill the skipped offsets. */
+const OFFSETS_SKIPPED_MAX = 2 ** 40
 
 /** A transaction without its marker. */
 interface OpenTransaction {
@@ -55,16 +56,19 @@ export class RestoredLog {
   }
 
   /**
-   * Adds a batch, which is kept until it is written. Resolves to false if the log does not need the batch.
-   * @throws StoreError `damaged` if the batch is invalid or out of order
+   * Adds a batch with a valid shape, which is kept until it is written. Resolves to false if the log does not need the batch.
+   * @throws StoreError `damaged` if the batch is corrupt, out of order or out of range
    */
   async append(batch: Buffer): Promise<boolean> {
-    const isWhole = checkBatchShape(batch, 0, batch.length) === null && checkBatchCrc(batch, 0)
-    if (!isWhole) throw this.#damaged('a record batch is invalid')
-    const { startOffset } = this.#partition
+    if (!checkBatchCrc(batch, 0)) throw this.#damaged('a record batch is invalid')
+    const { startOffset, endOffset } = this.#partition
     // Read anew, or below where the log starts by now.
     if (batchNextOffset(batch, 0) <= (this.#isBegun ? this.log.endOffset : startOffset)) return false
+    // Checked before the append, which fills the gap up to the batch.
+    if (batchNextOffset(batch, 0) > endOffset)
+      throw this.#damaged(`the log ends at offset ${batchNextOffset(batch, 0)} instead of ${endOffset}`)
     const epoch = batchLeaderEpoch(batch, 0)
+    if (epoch < 0 || epoch > EPOCH_MAX) throw this.#damaged('a record batch has an invalid leader epoch')
     if (!this.#isBegun) await this.#begin(epoch)
     const { term } = this.log.marks.last()
     const isFirst = this.log.endOffset === startOffset
@@ -94,12 +98,10 @@ export class RestoredLog {
     this.#isBegun = true
   }
 
-  /** Ends the log where the cut was, in a term of its own. `damaged`: records are missing. */
+  /** Ends the log where the cut was, in a term of its own. */
   async end(): Promise<void> {
     const { endOffset, leaderEpoch } = this.#partition
     if (!this.#isBegun) await this.#begin(leaderEpoch)
-    if (this.log.endOffset > endOffset)
-      throw this.#damaged(`the log ends at offset ${this.log.endOffset} instead of ${endOffset}`)
     // Compaction has left nothing there.
     if (this.log.endOffset < endOffset) this.log.fillTo(endOffset)
     if (this.#partition.isBehind) this.#leaveRoom()
@@ -117,7 +119,8 @@ export class RestoredLog {
       stampBatch(batch, 0, this.log.endOffset, this.log.marks.last().term)
       this.#add(batch)
     }
-    this.log.fillTo(this.log.endOffset + Math.max(OFFSETS_SKIPPED_MIN, this.log.endOffset))
+    const { endOffset } = this.log
+    this.log.fillTo(endOffset + Math.min(OFFSETS_SKIPPED_MAX, Math.max(OFFSETS_SKIPPED_MIN, endOffset)))
   }
 
   /** Begins a term in which this copy is the only one that votes. */

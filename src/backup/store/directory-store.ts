@@ -2,13 +2,13 @@ import type { Environment } from '../../base/environment.ts'
 import { parentOf } from '../../storage/files/file-names.ts'
 import { type FileSystem, type OpenFile, replaceFile, writeFully } from '../../storage/files/file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
-import { type ObjectStore, type StoredObject, StoreError, type StoreLock } from './object-store.ts'
+import { type ObjectStore, printable, type StoredObject, StoreError, type StoreLock } from './object-store.ts'
 
 const LOCK_NAME = 'lock'
 const LOCK_AGAIN_MS = 250
 const UNFINISHED = '.tmp'
 /** The folders of objects: all else in the directory is somebody else's. */
-const OWN_FOLDERS = ['backups', 'packs']
+const OWN_FOLDERS = ['backups', 'packs', 'keys']
 /** The steps in which a large file is synced: brokers whose disk it is too wait for one of them at the most. */
 const SYNCED_BYTES = 16 * 1024 * 1024
 
@@ -125,8 +125,11 @@ export class DirectoryStore implements ObjectStore {
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       const { fault } = error
+      if (fault === 'corrupt') throw new StoreError('damaged', error.message, { cause: error })
       const isItself = fault === 'missing' || fault === 'exists' || fault === 'locked'
-      throw new StoreError(isItself ? fault : 'unavailable', error.message || path, { cause: error })
+      throw new StoreError(isItself ? fault : 'unavailable', printable(error.message || path), {
+        cause: error,
+      })
     }
   }
 }

@@ -49,3 +49,8 @@ export class StoreError extends Error {
     this.fault = fault
   }
 }
+
+/** Replaces control characters, so that text from a repository cannot send escape sequences to a terminal. */
+export function printable(text: string): string {
+  return text.replace(/\p{Cc}/gu, '?')
+}

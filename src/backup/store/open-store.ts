@@ -1,5 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
-import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
+import { confinedFileSystem } from '../../storage/files/node-file-system.ts'
 import { DirectoryStore } from './directory-store.ts'
 import type { ObjectStore } from './object-store.ts'
 
@@ -18,7 +18,7 @@ export async function openStore(
   environment: Environment,
 ): Promise<ObjectStore> {
   const [, bucket, prefix] = S3_URL.exec(place) ?? []
-  if (bucket === undefined) return new DirectoryStore(place, nodeFileSystem, environment)
+  if (bucket === undefined) return new DirectoryStore(place, confinedFileSystem(place), environment)
   const { S3Store } = await import('./s3-store.ts')
   return new S3Store({ bucket, prefix: prefix === '' ? '' : `${prefix}/`, endpoint, region }, environment)
 }

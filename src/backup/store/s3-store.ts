@@ -9,7 +9,7 @@ import {
 } from '@aws-sdk/client-s3'
 import { Upload } from '@aws-sdk/lib-storage'
 import type { Environment } from '../../base/environment.ts'
-import { type ObjectStore, type StoredObject, StoreError, type StoreLock } from './object-store.ts'
+import { type ObjectStore, printable, type StoredObject, StoreError, type StoreLock } from './object-store.ts'
 import { S3Lease } from './s3-lease.ts'
 
 /** An S3 bucket and how it is reached. What is not said is found as that library does: in the variables and files of AWS's tools. */
@@ -29,6 +29,9 @@ const REGION_OF_OTHERS = 'us-east-1'
 const FOUND_OTHERWISE = 412
 const CONFLICT = 409
 const MISSING = 404
+const BEYOND_THE_END = 416
+/** The part of the lock object that is read. It names the holder. */
+const HOLDER_RANGE = 'bytes=0-511'
 
 /**
  * Backups in a bucket of S3, or of a store that speaks its protocol. Needs conditional writes (If-None-Match, If-Match), by which one process at a
@@ -107,8 +110,9 @@ export class S3Store implements ObjectStore {
       url: this.url,
       read: () =>
         this.#trying(key, async () => {
-          const { Body, ETag = '' } = await this.#client.send(new GetObjectCommand(this.#object(key)))
-          return { holder: await Body!.transformToString(), version: ETag }
+          const command = new GetObjectCommand({ ...this.#object(key), Range: HOLDER_RANGE })
+          const { Body, ETag = '' } = await this.#client.send(command)
+          return { holder: printable(await Body!.transformToString()), version: ETag }
         }),
       write: (text: string, version: string | null) =>
         this.#trying(key, async () => {
@@ -145,6 +149,7 @@ function storeErrorOf(error: Error, place: string): StoreError {
   const isOfSettings = OF_SETTINGS.has(error.name) || error.message === 'Region is missing'
   if (status === MISSING && !isOfSettings)
     return new StoreError('missing', `${place} does not exist`, details)
+  if (status === BEYOND_THE_END) return new StoreError('damaged', `${place} is truncated`, details)
   if (status === FOUND_OTHERWISE || status === CONFLICT)
     return new StoreError('exists', `${place} already exists`, details)
   const isRefused = isOfSettings || (status >= 400 && status < 500 && status !== 408 && status !== 429)

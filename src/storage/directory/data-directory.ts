@@ -7,7 +7,7 @@ import { Turn } from '../../base/turn.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { boundedFileSystem } from '../files/bounded-file-system.ts'
 import { DirectoryHealth } from '../files/directory-health.ts'
-import { deletedPartitionName, parentOf, partitionName } from '../files/file-names.ts'
+import { deletedPartitionName, parentOf, parsePartitionName, partitionName } from '../files/file-names.ts'
 import type { FileLock, FileSystem } from '../files/file-system.ts'
 import { inParallel } from '../files/in-parallel.ts'
 import { type FileSlots, OpenFiles, UNLIMITED_SLOTS } from '../files/open-files.ts'
@@ -214,6 +214,8 @@ export class DataDirectory {
     const { topic, topicId, partition, voters } = wanted
     const name = partitionName(topic, partition)
     const path = `${this.path}/${name}`
+    if (parsePartitionName(name) === null)
+      throw new StorageError('corrupt', this.path, `invalid partition name ${JSON.stringify(name)}`)
     if (this.#logs.has(name) || this.#making.has(name)) {
       throw new StorageError('exists', path, 'the partition log already exists')
     }

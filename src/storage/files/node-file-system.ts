@@ -254,16 +254,34 @@ function writeHolder(fd: number, content: string): void {
   }
 }
 
+async function openFile(path: string, flags: number): Promise<OpenFile> {
+  const fd = await run<number>(
+    path,
+    (done) => fs.open(path, flags, OWNERS_MODE, done),
+    () => fs.openSync(path, flags, OWNERS_MODE),
+  )
+  return new NodeFile(fd, path)
+}
+
+/** The most bytes of a lock file that an error shows. */
+const HOLDER_BYTES_MAX = 512
+
+async function lockFile(path: string, flags: number, content: string): Promise<FileLock> {
+  tryLock ??= bindFlock()
+  const fd = await run<number>(path, (done) => fs.open(path, flags, 0o644, done))
+  if (!tryLock(fd)) {
+    const bytes = Buffer.alloc(HOLDER_BYTES_MAX)
+    const holder = bytes.toString('utf8', 0, fs.readSync(fd, bytes, 0, bytes.length, 0)).trim()
+    fs.closeSync(fd)
+    throw new StorageError('locked', path, `in use by ${holder === '' ? 'another process' : holder}`)
+  }
+  writeHolder(fd, content)
+  return { release: () => fs.closeSync(fd) }
+}
+
 /** The machine's files, through Node's thread pool. Rename, unlink and sync see no retry. */
 export const nodeFileSystem: FileSystem = {
-  async open(path, mode) {
-    const fd = await run<number>(
-      path,
-      (done) => fs.open(path, FLAGS[mode], OWNERS_MODE, done),
-      () => fs.openSync(path, FLAGS[mode], OWNERS_MODE),
-    )
-    return new NodeFile(fd, path)
-  },
+  open: (path, mode) => openFile(path, FLAGS[mode]),
 
   rename: (from, to) =>
     run(
@@ -325,17 +343,38 @@ export const nodeFileSystem: FileSystem = {
     return stats.blocks * stats.bsize
   },
 
-  async lock(path, content): Promise<FileLock> {
-    tryLock ??= bindFlock()
-    const fd = await run<number>(path, (done) => fs.open(path, FLAGS['append-or-create'], 0o644, done))
-    if (!tryLock(fd)) {
-      const holder = fs.readFileSync(path, 'utf8').trim()
-      fs.closeSync(fd)
-      throw new StorageError('locked', path, `in use by ${holder === '' ? 'another process' : holder}`)
-    }
-    writeHolder(fd, content)
-    return { release: () => fs.closeSync(fd) }
-  },
+  lock: (path, content) => lockFile(path, FLAGS['append-or-create'], content),
 
   whileAlone: (work) => shortCalls.whileAlone(work),
+}
+
+/**
+ * The files below `root`, for a directory that an attacker may be able to write to. It follows no symbolic link below
+ * `root`, and opens no device or FIFO: those fail with `corrupt`. Node has no openat(2), so a folder that becomes a link
+ * between the check and the operation is not detected.
+ */
+export function confinedFileSystem(root: string): FileSystem {
+  const flagsOf = (mode: OpenMode): number => FLAGS[mode] | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK
+  async function checked(path: string, kind: 'file' | 'directory'): Promise<string> {
+    if (!path.startsWith(`${root}/`)) return path
+    await checked(dirname(path), 'directory')
+    const stats = await run<fs.Stats>(path, (done) => fs.lstat(path, done)).catch((error: StorageError) => {
+      if (error.fault !== 'missing') throw error
+    })
+    if (stats === undefined || (kind === 'file' ? stats.isFile() : stats.isDirectory())) return path
+    throw new StorageError('corrupt', path, `expected a regular ${kind}, not a symbolic link or special file`)
+  }
+  const inCheckedFolder = (path: string) => checked(dirname(path), 'directory').then(() => path)
+  return {
+    ...nodeFileSystem,
+    open: async (path, mode) => openFile(await checked(path, 'file'), flagsOf(mode)),
+    lock: async (path, content) =>
+      lockFile(await checked(path, 'file'), flagsOf('append-or-create'), content),
+    rename: async (from, to) => nodeFileSystem.rename(await inCheckedFolder(from), await inCheckedFolder(to)),
+    unlink: async (path) => nodeFileSystem.unlink(await inCheckedFolder(path)),
+    stat: async (path) => nodeFileSystem.stat(await inCheckedFolder(path)),
+    list: async (path) => nodeFileSystem.list(await checked(path, 'directory')),
+    makeDirectory: async (path) => nodeFileSystem.makeDirectory(await checked(path, 'directory')),
+    removeDirectory: async (path) => nodeFileSystem.removeDirectory(await checked(path, 'directory')),
+  }
 }

@@ -1,0 +1,154 @@
+import { createCipheriv, createDecipheriv, hkdfSync } from 'node:crypto'
+import { type ObjectStore, type StoredObject, StoreError, type StoreLock } from './object-store.ts'
+
+/** The length of every key: AES-256. */
+export const KEY_BYTES = 32
+/** The plaintext in each chunk except the last. A read decrypts whole chunks. */
+export const CHUNK_BYTES = 64 * 1024
+const CIPHER = 'aes-256-gcm'
+const NONCE_BYTES = 12
+const TAG_BYTES = 16
+const OVERHEAD_BYTES = NONCE_BYTES + TAG_BYTES
+const STORED_CHUNK_BYTES = CHUNK_BYTES + OVERHEAD_BYTES
+
+/**
+ * Encrypts and authenticates the objects of another store with AES-256-GCM. Positions and lengths refer to the plaintext.
+ *
+ *     object   chunk 0, chunk 1, ...; only the last has less than CHUNK_BYTES of plaintext, and it may have none
+ *     chunk    nonce (12 random bytes), ciphertext, tag (16 bytes); the associated data is its index in decimal
+ *     key      HKDF-SHA-256 of the store's key, with the object's name as context
+ *
+ * A renamed object or a moved chunk fails authentication, and a truncated object lacks its short last chunk. Nonces are
+ * random because a name can be written again after a crash. Each object has its own key, so they do not collide.
+ */
+export class EncryptedStore implements ObjectStore {
+  readonly url: string
+  readonly #store: ObjectStore
+  readonly #key: Buffer
+  readonly #randomBytes: (count: number) => Buffer
+
+  constructor(store: ObjectStore, key: Buffer, randomBytes: (count: number) => Buffer) {
+    this.url = store.url
+    this.#store = store
+    this.#key = key
+    this.#randomBytes = randomBytes
+  }
+
+  put(name: string, content: AsyncIterable<Buffer> | Buffer): Promise<void> {
+    const writer = new ChunkWriter(this.#keyOf(name), this.#randomBytes)
+    // A Buffer stays a Buffer: S3 writes only those conditionally.
+    if (Buffer.isBuffer(content))
+      return this.#store.put(name, Buffer.concat([...writer.write(content), writer.end()]))
+    return this.#store.put(name, encrypted(content, writer))
+  }
+
+  async get(name: string, position: number, byteLength: number): Promise<Buffer> {
+    if (byteLength === 0) return Buffer.alloc(0)
+    const first = Math.floor(position / CHUNK_BYTES)
+    const count = Math.ceil((position + byteLength) / CHUNK_BYTES) - first
+    const stored = await this.#store.get(name, first * STORED_CHUNK_BYTES, count * STORED_CHUNK_BYTES)
+    const key = this.#keyOf(name)
+    const chunks: Buffer[] = []
+    for (let index = 0; index < count; index++) {
+      const chunk = stored.subarray(index * STORED_CHUNK_BYTES, (index + 1) * STORED_CHUNK_BYTES)
+      const plaintext = decrypt(key, first + index, chunk)
+      if (plaintext === null)
+        throw new StoreError(
+          'damaged',
+          `${this.url}/${name} failed authentication: it is corrupt, or was modified or replaced without the encryption key`,
+        )
+      chunks.push(plaintext)
+      if (plaintext.length < CHUNK_BYTES) break
+    }
+    const start = position - first * CHUNK_BYTES
+    return Buffer.concat(chunks).subarray(start, start + byteLength)
+  }
+
+  async list(prefix: string): Promise<StoredObject[]> {
+    return (await this.#store.list(prefix)).map(({ key, byteLength }) => {
+      const chunkCount = Math.floor(byteLength / STORED_CHUNK_BYTES) + 1
+      return { key, byteLength: Math.max(0, byteLength - chunkCount * OVERHEAD_BYTES) }
+    })
+  }
+
+  delete(name: string): Promise<void> {
+    return this.#store.delete(name)
+  }
+
+  lock(holder: string, patienceMs: number, waits: (other: string) => void): Promise<StoreLock> {
+    return this.#store.lock(holder, patienceMs, waits)
+  }
+
+  #keyOf(name: string): Buffer {
+    return deriveKey(this.#key, `object ${name}`)
+  }
+}
+
+/** Derives an independent key for one purpose (HKDF-SHA-256, RFC 5869). */
+export function deriveKey(key: Buffer, purpose: string): Buffer {
+  return Buffer.from(hkdfSync('sha256', key, '', `millrace backup 1 ${purpose}`, KEY_BYTES))
+}
+
+/** Encrypts one object incrementally. It retains none of its input. */
+class ChunkWriter {
+  readonly #key: Buffer
+  readonly #randomBytes: (count: number) => Buffer
+  readonly #pending = Buffer.allocUnsafe(CHUNK_BYTES)
+  #pendingBytes = 0
+  #index = 0
+
+  constructor(key: Buffer, randomBytes: (count: number) => Buffer) {
+    this.#key = key
+    this.#randomBytes = randomBytes
+  }
+
+  /** Returns the parts of the chunks that `bytes` completes. */
+  write(bytes: Buffer): Buffer[] {
+    const parts: Buffer[] = []
+    for (let at = 0; at < bytes.length; ) {
+      const count = bytes.copy(this.#pending, this.#pendingBytes, at)
+      at += count
+      this.#pendingBytes += count
+      if (this.#pendingBytes === CHUNK_BYTES) parts.push(...this.#seal())
+    }
+    return parts
+  }
+
+  /** Returns the last chunk. */
+  end(): Buffer {
+    return Buffer.concat(this.#seal())
+  }
+
+  #seal(): Buffer[] {
+    const nonce = this.#randomBytes(NONCE_BYTES)
+    const cipher = createCipheriv(CIPHER, this.#key, nonce, { authTagLength: TAG_BYTES })
+    cipher.setAAD(Buffer.from(String(this.#index++)))
+    const ciphertext = cipher.update(this.#pending.subarray(0, this.#pendingBytes))
+    cipher.final()
+    this.#pendingBytes = 0
+    return [nonce, ciphertext, cipher.getAuthTag()]
+  }
+}
+
+async function* encrypted(content: AsyncIterable<Buffer>, writer: ChunkWriter): AsyncGenerator<Buffer> {
+  for await (const bytes of content) {
+    const parts = writer.write(bytes)
+    if (parts.length > 0) yield Buffer.concat(parts)
+  }
+  yield writer.end()
+}
+
+/** Returns null if the chunk is not authentic. */
+function decrypt(key: Buffer, index: number, chunk: Buffer): Buffer | null {
+  if (chunk.length < OVERHEAD_BYTES) return null
+  const decipher = createDecipheriv(CIPHER, key, chunk.subarray(0, NONCE_BYTES), { authTagLength: TAG_BYTES })
+  decipher.setAAD(Buffer.from(String(index)))
+  decipher.setAuthTag(chunk.subarray(-TAG_BYTES))
+  const plaintext = decipher.update(chunk.subarray(NONCE_BYTES, -TAG_BYTES))
+  try {
+    decipher.final()
+    return plaintext
+  } catch {
+    return null
+  }
+}
