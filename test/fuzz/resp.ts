@@ -20,6 +20,8 @@ const WORDS = [
   'DOCS',
   'INFO',
   'RESET',
+  'MULTI',
+  'EXEC',
   'QUIT',
   'GET',
   'INCR',

@@ -80,6 +80,7 @@ export const CLIENT_COMMANDS: readonly ServedCommand[] = [
     handle(_call, client) {
       client.protocol = 2
       client.name = ''
+      client.transaction.state = 'none'
       client.login.logOut()
       return { sign: '+', line: 'RESET' }
     },

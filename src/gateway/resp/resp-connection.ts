@@ -12,6 +12,7 @@ import { type CommandReader, FAULT, MORE } from './command-reader.ts'
 import { type Protocol, replyOf } from './reply.ts'
 import { RespLogin } from './resp-login.ts'
 import type { RespClient, ServedCommands } from './served-commands.ts'
+import { controlsTransaction, RespTransaction } from './transaction.ts'
 import type { TurnShare } from './turn-share.ts'
 import { UnreadInput } from './unread-input.ts'
 
@@ -61,6 +62,7 @@ export class RespConnection implements RespClient, DirectReader {
   readonly id: number
   readonly address: string
   readonly login: RespLogin
+  readonly transaction = new RespTransaction()
   protocol: Protocol = 2
   name = ''
   library = ''
@@ -238,12 +240,14 @@ export class RespConnection implements RespClient, DirectReader {
 
   #ask(): RespValue | Promise<RespValue> {
     const { commands, reader, underWay, underWayMax } = this.#setting
+    const notQueued = this.transaction.reject(reader.name)
+    if (notQueued !== null) return notQueued
     const command = commands.find(reader.name, reader.count)
     if ('sign' in command) return command
     const { isForEverybody, needs } = command
     const fault = isForEverybody === true ? null : this.login.fault
     if (fault !== null) return fault
-    if (underWay >= underWayMax) return OVERLOADED
+    if (underWay >= underWayMax && !controlsTransaction(reader.name)) return OVERLOADED
     try {
       const refusal = needs === 'nothing' ? null : this.login.refusalOf(() => needs(reader))
       return refusal ?? command.handle(reader, this)

@@ -88,6 +88,26 @@ describe('a connection', () => {
     expect(one.heard).toBe('*2\r\n$5\r\nfirst\r\n$-1\r\n+PONG\r\n$6\r\nsecond\r\n$3\r\nend\r\n')
   })
 
+  it.each([
+    ['EXEC', '-EXECABORT Transaction discarded because of previous errors.'],
+    ['DISCARD', '+OK'],
+    ['RESET', '+RESET'],
+  ])('runs no command between MULTI and %s', async (end, reply) => {
+    const { asked, client } = await listening()
+    const heard = await client().say(`multi\r\nSLOW a\r\nMULTI\r\nSLOW b\r\n${end}\r\nPING\r\n`, '+PONG\r\n')
+    const rejected = expect.stringMatching(/^-ERR transactions are not supported/)
+    const nested = '-ERR MULTI calls can not be nested'
+    expect(heard.split('\r\n')).toEqual(['+OK', rejected, nested, rejected, reply, '+PONG', ''])
+    expect(asked).toEqual([])
+  })
+
+  it('commits an empty transaction, and rejects EXEC and DISCARD outside one', async () => {
+    const { client } = await listening()
+    expect(await client().say('MULTI\r\nEXEC\r\nEXEC\r\nDISCARD\r\nPING\r\n', '+PONG\r\n')).toBe(
+      '+OK\r\n*0\r\n-ERR EXEC without MULTI\r\n-ERR DISCARD without MULTI\r\n+PONG\r\n',
+    )
+  })
+
   it('speaks RESP3 from HELLO 3 on, and is as at first after RESET', async () => {
     const { client } = await listening()
     const one = client()
@@ -223,7 +243,7 @@ describe('the listener', () => {
   it('tells of its commands as redis-cli asks for them', async () => {
     const { client } = await listening()
     const one = client()
-    expect(await one.say('COMMAND COUNT\r\n', '\r\n')).toBe(':11\r\n')
+    expect(await one.say('COMMAND COUNT\r\n', '\r\n')).toBe(':14\r\n')
     expect(await one.say('COMMAND INFO slow none\r\n', '$-1\r\n')).toBe(
       '*2\r\n*6\r\n$4\r\nSLOW\r\n:2\r\n*0\r\n:0\r\n:0\r\n:0\r\n$-1\r\n',
     )

@@ -13,6 +13,7 @@ import { commandCommand } from './command-command.ts'
 import { CommandReader } from './command-reader.ts'
 import { RespConnection, type RespSetting } from './resp-connection.ts'
 import { type ServedCommand, ServedCommands } from './served-commands.ts'
+import { TRANSACTION_COMMANDS } from './transaction.ts'
 import { TurnShare } from './turn-share.ts'
 
 interface RespListenerOptions {
@@ -59,7 +60,12 @@ export class RespListener {
     const { environment, logger, commands } = options
     this.#options = options
     this.#startMs = environment.monotonicMs()
-    const own = [...CLIENT_COMMANDS, this.#infoCommand(), commandCommand(() => this.#setting.commands)]
+    const own = [
+      ...CLIENT_COMMANDS,
+      ...TRANSACTION_COMMANDS,
+      this.#infoCommand(),
+      commandCommand(() => this.#setting.commands),
+    ]
     const afterTurn = (callback: () => void) => environment.afterTurn(callback)
     this.#setting = {
       commands: new ServedCommands([...commands, ...own]),

@@ -7,6 +7,7 @@ import {
 } from '../../base/resp-command.ts'
 import type { Protocol } from './reply.ts'
 import type { RespLogin } from './resp-login.ts'
+import type { RespTransaction } from './transaction.ts'
 
 /** A client as commands see it that are about its connection. */
 export interface RespClient {
@@ -14,6 +15,7 @@ export interface RespClient {
   /** HOST:PORT. */
   readonly address: string
   readonly login: RespLogin
+  readonly transaction: RespTransaction
   protocol: Protocol
   /** The name that it has given itself; '' if none. */
   name: string
