@@ -92,3 +92,34 @@ it('the records of a batch are gone through, and those that say no time are told
     [4, 'too-large-to-wait'],
   ])
 })
+
+function faultOf(...names: readonly string[]): string | null {
+  const headers = names.map((key) => ({ key, value: Buffer.from('5m') }))
+  const batch = encodeBatch({ records: [{ key: null, value: null, headers }] })
+  let found: string | null = null
+  checkDeliveries(1, batch, BATCH_HEADER_BYTES, (_, fault) => {
+    found = fault
+  })
+  return found
+}
+
+it.each([
+  'deliver_after',
+  'Deliver-At',
+  'deliverAfter',
+  'deliver-afer',
+  'delvier-at',
+  'delivery-after',
+  'deliver-in',
+  'deliver-after-ms',
+  'deliver-at ',
+  'x-deliver-after',
+  'X-Delay',
+])('the header "%s" is rejected as a misspelling, unless the record also has a delivery time', (name) => {
+  expect(faultOf('colour', name)).toBe('misspelt-delivery')
+  expect(faultOf(name, 'deliver-after')).toBeNull()
+})
+
+it('other headers are not taken for misspellings', () => {
+  expect(faultOf('', 'delivery-id', 'x-github-delivery', 'relay', 'traceparent', 'd'.repeat(40))).toBeNull()
+})

@@ -1,4 +1,5 @@
 import { FieldReader } from './field-reader.ts'
+import { resemblesDelayHeader } from './misspelt-delay.ts'
 
 /** The headers by which a record of a waiting room says when it is delivered, and under which name it waits. */
 export const DELIVER_AT = 'deliver-at'
@@ -6,7 +7,7 @@ export const DELIVER_AFTER = 'deliver-after'
 export const SCHEDULE_ID = 'schedule-id'
 
 /** The fault by which a topic with `delayed.target` refuses a record: its headers say no time, or no name, or it is larger than a machine can bring on its way. */
-export type DeliveryFault = 'no-delivery' | 'no-schedule-id' | 'too-large-to-wait'
+export type DeliveryFault = 'no-delivery' | 'misspelt-delivery' | 'no-schedule-id' | 'too-large-to-wait'
 
 /** The most bytes of a record that can wait. */
 export const WAITING_BYTES_MAX = 3 * 1024 * 1024
@@ -91,6 +92,10 @@ export class DeliveryHeaders {
   #lastAfter = ''
   #lastAfterMs: number | null = null
 
+  get hasTime(): boolean {
+    return this.#atMs !== null || this.#afterMs !== null
+  }
+
   reset(): void {
     this.fault = null
     this.scheduleId = null
@@ -134,6 +139,11 @@ export class DeliveryHeaders {
   }
 }
 
+/** Whether a header name is exactly `deliver-at` or `deliver-after`. */
+export function isDelayHeader(bytes: Buffer, start: number, length: number): boolean {
+  return isNamed(DELIVER_AT, bytes, start, length) || isNamed(DELIVER_AFTER, bytes, start, length)
+}
+
 function isNamed(name: string, bytes: Buffer, start: number, length: number): boolean {
   if (length !== name.length) return false
   for (let index = 0; index < length; index++)
@@ -171,10 +181,18 @@ export function checkDeliveries(
 }
 
 function headersFault(bytes: Buffer, count: number): DeliveryFault | null {
+  const headersStart = fields.at
   delivery.reset()
   for (let left = count; left > 0; left--) {
     fields.readHeader(bytes)
     delivery.take(bytes, fields.nameStart, fields.nameLength, fields.valueStart, fields.valueLength)
   }
-  return delivery.fault
+  if (delivery.fault !== null || delivery.hasTime) return delivery.fault
+  // A record without a delivery time is due at once, which is wrong if the producer has misspelt the header.
+  fields.at = headersStart
+  for (let left = count; left > 0; left--) {
+    fields.readHeader(bytes)
+    if (resemblesDelayHeader(bytes, fields.nameStart, fields.nameLength)) return 'misspelt-delivery'
+  }
+  return null
 }

@@ -6,7 +6,7 @@ import {
   type UnpackScratch,
   unpackProduced,
 } from './compression.ts'
-import { checkDeliveries, type DeliveryFault } from './delivery.ts'
+import { checkDeliveries, type DeliveryFault, isDelayHeader } from './delivery.ts'
 import { checkIncrements, type IncrementFault } from './increment.ts'
 import {
   BATCH_HEADER_BYTES,
@@ -60,6 +60,8 @@ export interface RecordsVerdict {
   readonly maxTimestamp: number
   /** Bytes of the records, unpacked; 0 where there is a fault. */
   readonly bytes: number
+  /** Set if a record has a delay header that has no effect, because the topic is not a delay topic. */
+  readonly hasIgnoredDelay?: true
   /** The kind and message of the fault bad-compression. */
   readonly unpacking: Pick<DecompressionError, 'kind' | 'message'> | null
 }
@@ -131,6 +133,7 @@ export function walkRecords(
   let refused = NOTHING_REFUSED
   let maxTimestamp = NO_TIMESTAMP
   let at = start
+  hasDelayHeader = false
   for (let index = 0; index < count; index++) {
     if (end - at < RECORD_BYTES_MIN) return unreadable('truncated', index, maxTimestamp, refused)
     let byte = bytes[at]!
@@ -182,7 +185,8 @@ export function walkRecords(
   if (demands.areCounted === true || demands.areDelayed === true)
     refused = withoutMeaning(refused, demands, count, bytes, start)
   const taken = takenRecords(maxTimestamp, end - start)
-  return refused.length === 0 ? taken : { ...taken, refused }
+  if (refused.length > 0) return { ...taken, refused }
+  return hasDelayHeader && demands.areDelayed !== true ? { ...taken, hasIgnoredDelay: true } : taken
 }
 
 /** The refused records, with those that do not say what the topic has to know of them. */
@@ -298,6 +302,9 @@ function varlong(bytes: Buffer, position: number, limit: number): number {
   return 0
 }
 
+/** Whether `headersEnd` has passed a delay header in the current batch. */
+let hasDelayHeader = false
+
 /** The end of the headers whose count is at `position`, in front of `limit`; TRUNCATED, BAD_VARINT or BAD_HEADERS. */
 function headersEnd(bytes: Buffer, position: number, limit: number): number {
   const count = unzigzag(long(bytes, position, limit))
@@ -309,6 +316,7 @@ function headersEnd(bytes: Buffer, position: number, limit: number): number {
     if (longEnd > limit) return longEnd
     if (name < 0) return BAD_HEADERS
     if (name > limit - longEnd) return TRUNCATED
+    if (isDelayHeader(bytes, longEnd, name)) hasDelayHeader = true
     at = longEnd + name
     const value = unzigzag(long(bytes, at, limit))
     if (longEnd > limit) return longEnd

@@ -108,7 +108,8 @@ export function answerTask(task: BatchTask, scratch: UnpackScratch): BatchAnswer
     },
     scratch,
   )
-  if (batch !== null || !areTaken(verdict)) return { verdict, batch: batch && new Uint8Array(batch) }
+  if (batch !== null || !areTaken(verdict) || verdict.hasIgnoredDelay)
+    return { verdict, batch: batch && new Uint8Array(batch) }
   const taken = lastNumbers(task, TAKEN_NUMBERS)
   taken[0] = verdict.maxTimestamp
   taken[1] = verdict.bytes

@@ -50,6 +50,7 @@ type Appended =
     }
   | BatchRefusal
 
+const DELAY_WARNING_INTERVAL_MS = 3_600_000
 const NO_RECORD_ERRORS: readonly RecordError[] = []
 const NO_TRANSACTIONS: readonly AbortedTransaction[] = []
 
@@ -75,11 +76,13 @@ export class Partition {
   /** The config of the topic. Another one takes effect with the next append. */
   config: TopicConfig
   readonly #environment: Environment
+  readonly #logger: Logger
   readonly #readFaults: ReadFaults
   readonly #tokensOf: TokensOf
   /** null: no record has come to it that may be under a lock. */
   #fence: Fence | null = null
   #draining = false
+  #nextDelayWarningMs = 0
 
   constructor(options: {
     topic: string
@@ -142,6 +145,7 @@ export class Partition {
     })
     this.config = options.config
     this.#environment = options.environment
+    this.#logger = options.logger
     this.#tokensOf = options.tokensOf
     this.refused = new RecentRefusal(options.environment)
     this.#readFaults = new ReadFaults(options)
@@ -169,6 +173,7 @@ export class Partition {
     const records = isJudged ? judged.verdict : judgeNow(batch, config, nowMs, unpackLimits(config))
     const unfit = recordsRefusal(records, config)
     if (unfit !== null) return unfit
+    if (records.hasIgnoredDelay) this.#warnOfIgnoredDelay(nowMs)
     const logAppendTime = config.messageTimestampType === 'LogAppendTime'
     if (batchProducerId(batch, 0) >= 0) {
       const verdict = this.#checkProducer(batch, admission)
@@ -189,6 +194,19 @@ export class Partition {
       endOffset: this.log.endOffset,
       logAppendTimeMs: logAppendTime ? nowMs : -1,
     }
+  }
+
+  /** Such records are accepted, because a mirror or an application with its own scheduler may use the same header names. */
+  #warnOfIgnoredDelay(nowMs: number): void {
+    if (nowMs < this.#nextDelayWarningMs) return
+    this.#nextDelayWarningMs = nowMs + DELAY_WARNING_INTERVAL_MS
+    this.#logger.warn(
+      'ignored a deliver-at or deliver-after header because the topic has no delayed.target',
+      {
+        topic: this.topic,
+        partition: this.index,
+      },
+    )
   }
 
   /** Applies the topic's config to this partition and its log, from the next append on. */

@@ -173,6 +173,12 @@ const REFUSALS: { readonly [Reason in RefusedRecord['reason']]: Refusal } = {
     recordMessage: () =>
       'the record header deliver-at must be Unix milliseconds (not seconds) or a timestamp such as 2030-01-31T08:00:00Z, and deliver-after must be a duration such as PT30S or 30s',
   },
+  'misspelt-delivery': {
+    errorCode: ERROR_CODES.INVALID_RECORD,
+    batchMessage: () =>
+      'a record for a delay topic has a header that looks like a misspelling of deliver-at or deliver-after; correct the name, or add deliver-after=0 to deliver the record immediately',
+    recordMessage: () => 'the record has no deliver-at or deliver-after header, but one with a similar name',
+  },
   'too-large-to-wait': {
     errorCode: ERROR_CODES.INVALID_RECORD,
     batchMessage: () =>
