@@ -57,14 +57,21 @@ export class SourceRemovals {
     return true
   }
 
+  /** The second pass verifies the first, whose writes are conditional. */
+  async #register(service: SourceService, topicId: Uuid): Promise<boolean> {
+    if (!(await service.topic.ensure())) return false
+    return (await this.#storeMissing(service, topicId)) || this.#storeMissing(service, topicId)
+  }
+
   /**
-   * Stores an unbounded limit for each partition that lacks one. Does nothing if a concurrent request has removed the
-   * config: the leader may have drained the partitions by now, and would never clear a new limit.
+   * Stores an unbounded limit for each partition that lacks one, and resolves to true if none did. A concurrent request
+   * may remove the config at any time, and the leader then drains the partitions and would never clear a later limit. So
+   * the config is checked after the limits are read, and a limit is stored only if no drain has progressed since that read.
    */
-  async #register({ system, topic, sources }: SourceService, topicId: Uuid): Promise<boolean> {
-    if (!(await topic.ensure())) return false
+  async #storeMissing({ system, sources }: SourceService, topicId: Uuid): Promise<boolean> {
+    const machines = await system.limitsByMachine()
     const registered = new Set<number>()
-    for (const { source, untilOffset } of (await system.storedLimits()) ?? [])
+    for (const { source, untilOffset } of machines.flatMap((machine) => machine?.limits ?? []))
       if (source.topicId === topicId && untilOffset === Number.POSITIVE_INFINITY)
         registered.add(source.partition)
     if (!(await this.#metadata.barrier.pass())) return false
@@ -72,14 +79,14 @@ export class SourceRemovals {
     if (current === undefined || !sources.reads(current.name, sourceConfigOf(current.configs))) return true
     const missing = current.partitions.filter(({ index }) => !registered.has(index))
     for (let from = 0; from < missing.length; from += STORED_AT_ONCE) {
-      const stored = missing
-        .slice(from, from + STORED_AT_ONCE)
-        .map(({ index }) =>
-          system.storeLimit({ source: { topicId, partition: index }, untilOffset: Number.POSITIVE_INFINITY }),
-        )
+      const stored = missing.slice(from, from + STORED_AT_ONCE).map(({ index: partition }) => {
+        const ifVersion = machines[partition % machines.length]?.version
+        const limit = { source: { topicId, partition }, untilOffset: Number.POSITIVE_INFINITY }
+        return ifVersion !== undefined && system.storeLimit({ ...limit, ifVersion })
+      })
       if ((await Promise.all(stored)).includes(false)) return false
     }
-    return true
+    return missing.length === 0
   }
 
   async #retry(endMs: number, attempt: () => Promise<boolean>): Promise<boolean> {

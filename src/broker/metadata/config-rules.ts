@@ -13,7 +13,7 @@ import {
 import { groupOptions } from '../options/group-options.ts'
 import { definitionOf, listenerOptionOf } from '../options/listener-options.ts'
 import { JVM } from '../options/reasons.ts'
-import { delayedTargetOf, topicDefaultsFault } from '../options/topic-config.ts'
+import { delayedTargetOf, sourceConfigOf, topicDefaultsFault } from '../options/topic-config.ts'
 import { topicOptions } from '../options/topic-options.ts'
 import type { ConfigAlteration, ItemOutcome } from './metadata-command.ts'
 import type { ConfigChange, ConfigResource } from './metadata-event.ts'
@@ -208,7 +208,10 @@ function togetherFault(
   const dynamic = image.dynamicConfigs
   switch (resource) {
     case 'topic':
-      return topicConfigsFault(configs, options, dynamic)
+      return (
+        topicConfigsFault(configs, options, dynamic) ??
+        lateCountingFault(image.topics.get(name)?.configs ?? configs, configs, options, dynamic)
+      )
     case 'group':
       return groupConfigsFault(configs, options)
     case 'client-metrics':
@@ -222,6 +225,20 @@ function togetherFault(
       return topicDefaultsFault(options, after) ?? topicConfigsFault(new Map(), options, after)
     }
   }
+}
+
+/** Compaction waits for the counter service only once a topic is counted. Before that, it silently drops increments. */
+function lateCountingFault(
+  before: ReadonlyMap<string, string>,
+  after: ReadonlyMap<string, string>,
+  options: StaticSettings,
+  dynamic: DynamicBrokerConfigs,
+): string | null {
+  if (sourceConfigOf(before).isCounted || !sourceConfigOf(after).isCounted) return null
+  const policy = explainTopicOption('cleanup.policy', before, options, dynamic).value ?? ''
+  return splitList(policy).includes('compact')
+    ? 'counter.enable cannot be turned on for an existing compacted topic, because compaction may have removed increments: set it when you create the topic, or set cleanup.policy=delete first to count the records that remain'
+    : null
 }
 
 function sizeFault(configs: ReadonlyMap<string, string>, resource: ConfigResource): string | null {

@@ -17,6 +17,8 @@ export interface SourcePosition {
 export interface SourceLimit {
   readonly source: PartitionId
   readonly untilOffset: number | null
+  /** If set, the limit is stored only while `Inbox.limitsVersion` still has this value. */
+  readonly ifVersion?: string
 }
 
 /** A slice of a source, as a reader hands it to one machine: the committed records of an interval that concern it. */
@@ -39,19 +41,24 @@ export class Inbox {
   readonly #seen = new Map<string, SourcePosition>()
   readonly #limits = new StateMap<string, SourceLimit>()
 
-  /** The limits of the sources that are not drained. */
-  get limits(): readonly SourceLimit[] {
-    return Array.from(this.#limits.entries(), ([, limit]) => limit)
+  #limitsVersion: string | null = null
+
+  /** Returns a tag that changes whenever a source starts or finishes draining, and with every new instance of the machine. */
+  limitsVersion(uniqueId: () => string): string {
+    this.#limitsVersion ??= uniqueId()
+    return this.#limitsVersion
   }
 
-  /** Returns the limit of a source as a list, which is empty if the source is drained. */
-  limitsOf(source: PartitionId): readonly SourceLimit[] {
+  /** Returns the limit of a source as a list, which is empty if the source is drained. Without a source, returns all limits. */
+  limitsOf(source: PartitionId | undefined): readonly SourceLimit[] {
+    if (source === undefined) return Array.from(this.#limits.entries(), ([, limit]) => limit)
     const limit = this.#limits.get(partitionKey(source))
     return limit === undefined ? [] : [limit]
   }
 
   /** Returns the event that stores a limit, or no event if the limit is unchanged. */
-  limitEvents({ source, untilOffset }: SourceLimit): OwnEvent[] {
+  limitEvents({ source, untilOffset, ifVersion }: SourceLimit): OwnEvent[] {
+    if (ifVersion !== undefined && ifVersion !== this.#limitsVersion) return []
     const stored = this.#limits.get(partitionKey(source))?.untilOffset ?? null
     return stored === untilOffset ? [] : [{ kind: 'limit', source, untilOffset }]
   }
@@ -98,6 +105,7 @@ export class Inbox {
       this.#seen.delete(key)
     } else if (event.kind === 'limit') {
       const { source, untilOffset } = event
+      if (untilOffset !== Number.POSITIVE_INFINITY) this.#limitsVersion = null
       if (untilOffset === null) this.#limits.delete(partitionKey(source))
       else this.#limits.set(partitionKey(source), { source, untilOffset })
     } else if (event.kind === 'gone') this.#forget(event.topicId)

@@ -254,7 +254,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
   answer(query: ShellQuery<Query>, now: Now): Reply | ShellReply {
     if (query.kind === 'anybody') return { position: null }
     if (query.kind === 'limits')
-      return { limits: query.source === undefined ? this.inbox.limits : this.inbox.limitsOf(query.source) }
+      return { limits: this.inbox.limitsOf(query.source), version: this.inbox.limitsVersion(now.uniqueId) }
     if (query.kind === 'position') return { position: this.inbox.positionOf(query.source) }
     return this.#machine.answer!(query.query, this.#systemNow(now))
   }

@@ -63,6 +63,8 @@ export interface NeededReply {
 
 export interface LimitsReply {
   readonly limits: readonly SourceLimit[]
+  /** See `SourceLimit.ifVersion`. */
+  readonly version: string
 }
 
 export type ShellReply = PositionReply | LimitsReply | NeededReply | KeyRefusal | FenceRefusal

@@ -421,12 +421,16 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
 
   /** Resolves to the limits of all sources that are not drained, or to null if a machine is unavailable. */
   async storedLimits(): Promise<readonly SourceLimit[] | null> {
-    const replies = await Promise.all(
-      Array.from({ length: this.partitionCount }, (_, machine) =>
-        this.#host.queryTo(machine, { kind: 'limits' }),
-      ),
+    const replies = await this.limitsByMachine()
+    return replies.includes(null) ? null : replies.flatMap((reply) => reply!.limits)
+  }
+
+  /** Resolves to the limits in each machine, with null for a machine that is unavailable. */
+  async limitsByMachine(): Promise<readonly (LimitsReply | null)[]> {
+    const queries = Array.from({ length: this.partitionCount }, (_, machine) =>
+      this.#host.queryTo(machine, { kind: 'limits' }),
     )
-    return replies.some(isRefused) ? null : replies.flatMap((reply) => (reply as LimitsReply).limits)
+    return (await Promise.all(queries)).map((reply) => (isRefused(reply) ? null : (reply as LimitsReply)))
   }
 
   /**

@@ -320,6 +320,7 @@ export type OpenSystem = Pick<
   | 'take'
   | 'storeLimit'
   | 'storedLimits'
+  | 'limitsByMachine'
   | 'isDrained'
   | 'topicDeleted'
   | 'neededFrom'
