@@ -1,3 +1,6 @@
+/** A valid lock name. Colons are allowed because Redis clients use them as separators, as in `orders:42`. */
+export const LOCK_NAME = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,199}$/
+
 /** The lock under which a request changes something, and the token that its sender has of it. */
 export interface Fence {
   readonly lock: string

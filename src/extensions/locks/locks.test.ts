@@ -147,3 +147,9 @@ it('metrics tell how many locks are held and waited for', async () => {
   expect(scrape.value('millrace_lock_grants_total', {})).toBeGreaterThan(0)
   expect(scrape.value('millrace_lock_expired_total', {})).toBe(0)
 })
+
+it('a lock name can contain colons, plain or percent-encoded', async () => {
+  const token = await acquired('orders:42')
+  expect((await ask('PUT', '/orders%3A42', {})).status).toBe(409)
+  expect(await ask('DELETE', `/orders:42?token=${token}`)).toMatchObject({ body: { name: 'orders:42' } })
+})

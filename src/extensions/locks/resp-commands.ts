@@ -1,12 +1,13 @@
+import { LOCK_NAME } from '../../base/fence.ts'
 import { type RespCall, type RespCommand, type RespLine, respError } from '../../base/resp-command.ts'
 import { isRefused, type Refused } from '../../machine/answers.ts'
 import { respRefusals } from '../../machine/system/refusal-texts.ts'
 import type { LockReply } from './lock-command.ts'
 import type { Locks } from './locks.ts'
-import { DAY_MS, LOCK_NAME, OWNER_MAX, TTL_MS_MIN } from './shapes.ts'
+import { DAY_MS, OWNER_MAX, TTL_MS_MIN } from './shapes.ts'
 
 const NAME_FAULT = respError(
-  'ERR invalid lock name: use up to 200 letters, digits, dots, hyphens and underscores',
+  'ERR invalid lock name: use up to 200 letters, digits, dots, colons, hyphens and underscores',
 )
 const TTL_FAULT = respError(
   `ERR the lock TTL must be an integer from ${TTL_MS_MIN} to ${DAY_MS} milliseconds`,

@@ -1,3 +1,4 @@
+import { LOCK_NAME } from '../../base/fence.ts'
 import type { JsonSchema } from '../../base/http-route.ts'
 import { exactObject, NEXT_PAGE, object } from '../../base/json-shapes.ts'
 
@@ -7,7 +8,6 @@ export const TTL_MS_MIN = 1_000
 export const DAY_MS = 86_400_000
 /** The most characters of an owner. */
 export const OWNER_MAX = 200
-export const LOCK_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,199}$/
 
 const TOKEN: JsonSchema = {
   type: 'integer',
@@ -17,7 +17,7 @@ const TOKEN: JsonSchema = {
 const NAME: JsonSchema = {
   type: 'string',
   pattern: LOCK_NAME.source,
-  description: 'The lock name: up to 200 letters, digits, dots, hyphens and underscores.',
+  description: 'The lock name: up to 200 letters, digits, dots, colons, hyphens and underscores.',
 }
 
 /** A part of a request, which its holder shows. */

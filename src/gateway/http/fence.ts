@@ -1,8 +1,7 @@
-import type { Fence } from '../../base/fence.ts'
+import { type Fence, LOCK_NAME } from '../../base/fence.ts'
 import type { HttpRoute, JsonSchema } from '../../base/http-route.ts'
 import { httpProblem } from './problem.ts'
 
-const LOCK = /^[A-Za-z0-9][A-Za-z0-9._-]{0,199}$/
 /** So many digits are exact. */
 const TOKEN = /^[1-9][0-9]{0,14}$/
 
@@ -10,7 +9,7 @@ const TOKEN = /^[1-9][0-9]{0,14}$/
 export const FENCE_HEADERS: Readonly<Record<string, JsonSchema>> = {
   'Fence-Lock': {
     type: 'string',
-    pattern: LOCK.source,
+    pattern: LOCK_NAME.source,
     description:
       'The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale.',
   },
@@ -34,7 +33,7 @@ export function fenceOf(route: HttpRoute, headers: Readonly<Record<string, unkno
       'bad-request',
       `${route.method} ${route.path} does not support fencing: remove the Fence-Lock and Fence-Token headers`,
     )
-  if (typeof lock !== 'string' || !LOCK.test(lock) || typeof token !== 'string' || !TOKEN.test(token))
+  if (typeof lock !== 'string' || !LOCK_NAME.test(lock) || typeof token !== 'string' || !TOKEN.test(token))
     throw httpProblem(
       'bad-request',
       'invalid fencing headers: set Fence-Lock to a lock name and Fence-Token to its fencing token (a positive integer)',

@@ -908,7 +908,7 @@ export type LockHolder = {
 
 /** A lock and its current holders. */
 export type Lock = {
-  /** The lock name: up to 200 letters, digits, dots, hyphens and underscores. */
+  /** The lock name: up to 200 letters, digits, dots, colons, hyphens and underscores. */
   "name": string
   /** The current holders of the lock, oldest first. Empty if the lock is free. */
   "holders": (LockHolder)[]
@@ -942,7 +942,7 @@ export type LockRequest = {
 
 /** The lock that you now hold, with its fencing token and remaining lease time. */
 export type HeldLock = {
-  /** The lock name: up to 200 letters, digits, dots, hyphens and underscores. */
+  /** The lock name: up to 200 letters, digits, dots, colons, hyphens and underscores. */
   "name": string
   /** The fencing token. It is larger than every token previously issued for this lock. */
   "token": number
@@ -952,7 +952,7 @@ export type HeldLock = {
 
 /** The lock was released. */
 export type ReleasedLock = {
-  /** The lock name: up to 200 letters, digits, dots, hyphens and underscores. */
+  /** The lock name: up to 200 letters, digits, dots, colons, hyphens and underscores. */
   "name": string
   /** The fencing token. It is larger than every token previously issued for this lock. */
   "token": number
@@ -2838,7 +2838,7 @@ export interface Paths {
     /** Get the holders of a lock */
     get: {
       parameters: { query?: never; header?: never; path: {
-        /** The lock name: up to 200 letters, digits, dots, hyphens and underscores. */
+        /** The lock name: up to 200 letters, digits, dots, colons, hyphens and underscores. */
         "name": string
       }; cookie?: never }
       requestBody?: never
@@ -2859,7 +2859,7 @@ export interface Paths {
         /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The lock name: up to 200 letters, digits, dots, hyphens and underscores. */
+        /** The lock name: up to 200 letters, digits, dots, colons, hyphens and underscores. */
         "name": string
       }; cookie?: never }
       requestBody: { content: { "application/json": LockRequest } }
@@ -2884,7 +2884,7 @@ export interface Paths {
         /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The lock name: up to 200 letters, digits, dots, hyphens and underscores. */
+        /** The lock name: up to 200 letters, digits, dots, colons, hyphens and underscores. */
         "name": string
       }; cookie?: never }
       requestBody?: never
@@ -2909,7 +2909,7 @@ export interface Paths {
         /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The lock name: up to 200 letters, digits, dots, hyphens and underscores. */
+        /** The lock name: up to 200 letters, digits, dots, colons, hyphens and underscores. */
         "name": string
       }; cookie?: never }
       requestBody: { content: { "application/json": LockRenewal } }
@@ -2926,7 +2926,7 @@ export interface Paths {
     /** Watch a lock */
     get: {
       parameters: { query?: never; header?: never; path: {
-        /** The lock name: up to 200 letters, digits, dots, hyphens and underscores. */
+        /** The lock name: up to 200 letters, digits, dots, colons, hyphens and underscores. */
         "name": string
       }; cookie?: never }
       requestBody?: never
