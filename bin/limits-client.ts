@@ -7,7 +7,11 @@ import { CliError, EXIT_USAGE } from './exit-code.ts'
 import type { Io } from './io.ts'
 
 /** A limit as a broker shows it. */
-export type ShownLimit = Rule & { readonly counts: LimitCounts }
+export type ShownLimit = Rule & {
+  readonly counts: LimitCounts
+  readonly owner?: string
+  readonly blocked_reason?: string
+}
 
 /** The answer to a check; docs/guides/rate-limiting.md explains it. */
 export interface CheckAnswer {

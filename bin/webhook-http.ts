@@ -15,6 +15,7 @@ export interface ShownWebhook extends ApiDefinition {
   readonly state: {
     readonly status: string
     readonly reason: string | null
+    readonly blocked_reason?: string
     readonly failing_since: string | null
     readonly missing_topics: readonly string[]
     readonly waiting: number

@@ -23,6 +23,7 @@ interface ShownCounter {
   readonly name: string
   /** A decimal text of up to 64 bits. */
   readonly value: string
+  readonly blocked_reason?: string
   /** The sum of what was added in the window that was asked for. */
   readonly window?: { readonly value: string; readonly since_ms: number }
 }
@@ -72,7 +73,9 @@ async function forEach(
 
 async function show(io: Io, json: boolean, counters: readonly ShownCounter[]): Promise<void> {
   for (const counter of counters) {
-    const { name, value, window } = counter
+    const { name, value, window, blocked_reason: reason } = counter
+    if (reason !== undefined)
+      io.note(`counting of the topic is paused, so ${name} may be out of date: ${reason}`)
     const since = window === undefined ? '' : `, ${window.value} since ${timeText(window.since_ms)}`
     await io.out(json ? `${JSON.stringify(counter)}\n` : `${name} ${value}${since}\n`)
   }

@@ -20,6 +20,7 @@ interface ShownPage {
   readonly waiting: number
   readonly records: readonly ShownRecord[]
   readonly next: string | null
+  readonly blocked_reason?: string
 }
 
 interface ListOptions extends HttpOption {
@@ -65,6 +66,7 @@ async function delayedList(
     const rows = records.map((one) => [one.schedule_id, one.partition, one.offset, one.scheduled_for])
     await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
   }
+  if (page.blocked_reason !== undefined) io.note(`delivery from ${topic} is paused: ${page.blocked_reason}`)
   if (page.next !== null)
     io.note(
       `showing ${count} of ${page.waiting} pending records in the delay topic; use --count to show more`,
@@ -81,7 +83,8 @@ async function delayedCount(
 ): Promise<number> {
   const http = new BrokerHttp(io, options)
   for (const topic of topics) {
-    const { waiting } = await pageOf(http, topic, '', 0)
+    const { waiting, blocked_reason: reason } = await pageOf(http, topic, '', 0)
+    if (reason !== undefined) io.note(`delivery from ${topic} is paused: ${reason}`)
     await io.out(json ? `${JSON.stringify({ topic, waiting })}\n` : `${topic} ${waiting}\n`)
   }
   return EXIT_OK

@@ -58,6 +58,8 @@ async function limitList(io: Io, json: boolean, options: DomainOptions): Promise
     counts.keys,
   ])
   await io.out(renderTable(heading, rows, { columns: io.columns, colour: io.colourOut }))
+  for (const { name, blocked_reason: reason } of limits)
+    if (reason !== undefined) io.note(`the events of limit ${name} are paused: ${reason}`)
   return EXIT_OK
 }
 
@@ -97,11 +99,13 @@ async function inTurn<T>(names: readonly string[], ask: (name: string) => Promis
   return answers
 }
 
-function textOf({ counts, ...rule }: ShownLimit): string {
+function textOf({ counts, owner, blocked_reason: reason, ...rule }: ShownLimit): string {
   const { allowed, near, rejected, shadow, keys, evicted } = counts
   const lines = [
     rule.name,
     ...fieldsOf(rule).map((field) => `  ${field}`),
+    ...(owner === undefined ? [] : [`  owner ${owner}`]),
+    ...(reason === undefined ? [] : [`  events paused: ${reason}`]),
     `  allowed ${allowed} (${near} with less than 20% of the limit remaining)`,
     `  rejected ${rejected}${rule.shadow === true ? ` (shadow mode: would have rejected ${shadow})` : ''}`,
     `  tracked keys ${keys}${evicted === 0 ? '' : ` (${evicted} evicted)`}`,

@@ -50,6 +50,7 @@ async function webhookList(
 }
 
 function statusText({ state }: ShownWebhook): string {
+  if (state.reason === 'unauthorized') return `paused (${state.blocked_reason})`
   if (state.status === 'disabled') return `disabled (${state.reason})`
   return state.status === 'active' && state.failing_since !== null ? 'failing' : state.status
 }

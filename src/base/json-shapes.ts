@@ -17,6 +17,11 @@ export function exactObject(properties: Members, required?: readonly string[]): 
   return { ...object(properties, required), additionalProperties: false }
 }
 
+/** Like `exactObject`, where all of `required` must be present and any of `optional` may be. */
+export function withOptional(optional: Members, required: Members): JsonSchema {
+  return exactObject({ ...required, ...optional }, Object.keys(required))
+}
+
 /** The `next` of a page. */
 export const NEXT_PAGE: JsonSchema = {
   type: ['string', 'null'],
@@ -45,4 +50,17 @@ export function pageQuery(things: string): Members {
 
 export function pageLimit(description: string): JsonSchema {
   return { type: 'integer', minimum: 1, maximum: PAGE_MAX, default: 100, description }
+}
+
+/** The optional response field that names the owner of a definition. */
+export const OWNER: JsonSchema = {
+  type: 'string',
+  description:
+    'The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated.',
+}
+
+/** The optional response fields of `ownershipFields`. `paused` names the work that stops, such as "delivery". */
+export function ownershipMembers(paused: string): Members {
+  const description = `Why ${paused} is paused, such as a permission that the owner has lost. Omitted otherwise.`
+  return { owner: OWNER, blocked_reason: { type: 'string', description } }
 }

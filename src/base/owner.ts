@@ -1,4 +1,5 @@
-import type { Operation, ResourceType } from './access.ts'
+import { ANONYMOUS, type Operation, type ResourceType } from './access.ts'
+import type { Right } from './rights.ts'
 
 /** One rule of an API key's scope: an operation on the resources that match a pattern. */
 export interface ScopeRule {
@@ -9,16 +10,41 @@ export interface ScopeRule {
 }
 
 /**
- * The principal that last saved a stored definition (a limit, webhook, schedule or topic config). A service acts with this principal's
- * current permissions. Plain data, so that it can be stored in a log and forwarded between brokers.
+ * The principal that last saved a stored definition (a limit, webhook, schedule or topic config). A service acts with this
+ * principal's current permissions (ADR 45). Plain data, so that it can be stored in a log and forwarded between brokers.
+ * A definition without an owner belongs to `User:ANONYMOUS`.
  */
 export interface Owner {
   /** The user name, without `User:`. */
   readonly name: string
   /** The address that the definition was saved from. ACLs for a specific host are matched against it. */
   readonly clientHost: string
-  /** The scope of the API key that saved the definition. Absent: the user's permissions are not narrowed. */
+  /** Set if an API key saved the definition: the part of the key's scope that the definition needs. */
   readonly scope?: readonly ScopeRule[]
   /** Distinguishes the user from a later one with the same name. Absent for users that the cluster does not store (JWT, mTLS). */
   readonly accountId?: string
+}
+
+/** Returns whether two owners have the same permissions, now and later. */
+export function isSameOwner(one: Owner | undefined, other: Owner | undefined): boolean {
+  return JSON.stringify(one) === JSON.stringify(other)
+}
+
+/** The response fields `owner` and `blocked_reason`. Each is omitted if there is none. */
+export function ownershipFields(
+  owner: Owner | undefined,
+  denial: string | null = null,
+): { readonly owner?: string; readonly blocked_reason?: string } {
+  return {
+    ...(owner === undefined || owner.name === ANONYMOUS.name ? {} : { owner: owner.name }),
+    ...(denial === null ? {} : { blocked_reason: denial }),
+  }
+}
+
+/** The permissions on a topic that a service writes to and creates on demand. `create` is needed only while the topic is missing. */
+export function autoCreatedTopicRights(name: string): readonly Right[] {
+  return [
+    { operation: 'write', type: 'topic', name },
+    { operation: 'create', type: 'topic', name },
+  ]
 }

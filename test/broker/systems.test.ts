@@ -107,13 +107,13 @@ it('the topic of a system is internal: no client writes to it', async () => {
 })
 
 it('no effect goes to an internal topic: its machine would find records that it has not written', async () => {
-  const routes = defineSystem<string, object, EffectRoute>({
+  const routes = defineSystem<string, object, EffectRoute | 'denied'>({
     name: 'routes',
     partitionCount: 1,
     codec: packedEvents(),
     begin: () => ({
       decide: (topic, ticket, now) => {
-        const reply = now.routeOf(topic, { key: Buffer.from('key'), value: null })
+        const reply = now.routeOf(topic, { key: Buffer.from('key'), value: null }, undefined)
         return { events: [], replies: [{ ticket, reply }], timers: [] }
       },
       apply() {},
@@ -123,7 +123,7 @@ it('no effect goes to an internal topic: its machine would find records that it 
   const broker = await MemoryBroker.start({}, { systems: [routes] })
   await broker.createTopic(await broker.connect(), 'ordinary')
   expect(await routes.port.submit('key', 'ordinary')).toMatchObject({ partition: 0 })
-  expect(await routes.port.submit('key', '__millrace_routes')).toBe('no-topic')
+  expect(await routes.port.submit('key', '__millrace_routes')).toBe('denied')
   await broker.stop()
 })
 

@@ -10,6 +10,7 @@ import type {
 import type { Refused } from '../../src/machine/answers.ts'
 import type { Refusal } from '../../src/machine/machine.ts'
 import { packedEvents } from '../../src/machine/system/packed-events.ts'
+import { OPEN_ACCESS } from '../../src/machine/system/service-access.ts'
 import type { Effect, EffectRecord, EffectRoute, SystemNow } from '../../src/machine/system/system-machine.ts'
 import type { Chance } from '../fuzz/chance.ts'
 import { type SimulatedClock, SimulatedProcess } from '../sim/clock.ts'
@@ -121,6 +122,7 @@ export class LedMachine {
       ...this.#topics.seenBy(process),
       sender: this.#receivers.reachedBy(process, () => process !== this.process || this.#worker === null),
       keyring: new Keyring(),
+      access: OPEN_ACCESS,
       environment: process,
       logger: silentLogger,
     })
@@ -173,6 +175,8 @@ export class LedMachine {
       random: this.#chance.next,
       routeOf: (topic, record) => this.#routeOf(topic, record),
       principal: null,
+      denialOf: () => null,
+      sourceOwner: () => undefined,
       isKept: () => false,
       isBlocked: () => false,
       positionOf: () => null,

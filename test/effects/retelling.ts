@@ -33,7 +33,7 @@ export class Retelling extends WordCount {
     const effects: Effect[] = []
     for (const { key, value } of effect.records) {
       const record = { key, value: Buffer.from(AGAIN + String(value)) }
-      const target = now.routeOf(OUTPUT, record)
+      const target = now.routeOf(OUTPUT, record, undefined)
       if (typeof target === 'object') effects.push({ target, records: [record] })
     }
     return { events: [], replies: [], timers: [], effects }

@@ -4,6 +4,7 @@ import type { Refused } from '../../src/machine/answers.ts'
 import { partitionOfKey } from '../../src/machine/partition-of-key.ts'
 import type { OwnEvent } from '../../src/machine/system/own-event.ts'
 import type { Delivery, EffectTargets } from '../../src/machine/system/sender.ts'
+import { OPEN_ACCESS } from '../../src/machine/system/service-access.ts'
 import { SourceReader, type SourceTakers } from '../../src/machine/system/source-reader.ts'
 import { SystemHost } from '../../src/machine/system/system-host.ts'
 import { SYSTEM_SIZES } from '../../src/machine/system/system-sizes.ts'
@@ -139,6 +140,7 @@ export class World {
       topic: { ensure: async () => true, partitionCount: () => MACHINES },
       codec: wordCodec,
       begin: (agenda) => new Retelling(agenda, OUTPUT),
+      access: OPEN_ACCESS,
       routeOf: (_topic, record) =>
         this.topics.routeOf(record, !this.network.isCalm && this.topics.hasOlder && this.chance.is(0.1)),
       targets: this.#newTargets(),

@@ -7,6 +7,7 @@ import { WebhookMachine } from '../../src/extensions/webhooks/machine.ts'
 import type { Webhook, WebhookEvent } from '../../src/extensions/webhooks/webhook-command.ts'
 import { visitBatch } from '../../src/machine/event-batches.ts'
 import { packedEvents } from '../../src/machine/system/packed-events.ts'
+import { OPEN_ACCESS } from '../../src/machine/system/service-access.ts'
 import type { PartitionId, SourceRecord } from '../../src/machine/system/system-machine.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import { systemNow } from '../support/system-now.ts'
@@ -70,7 +71,7 @@ export const webhookLogs: Target = {
     }
     if (isChanged) return 'applied'
     promised([...allOf(machine.checkpoint())].length >= 2, 'a checkpoint has all')
-    machine.answer({ kind: 'list', page: { after: '', prefix: '', limit: 10 } })
+    machine.answer({ kind: 'list', page: { after: '', prefix: '', limit: 10 } }, systemNow())
     machine.neededFrom(SOURCE)
     const sent = await served(machine)
     promised(sent.get('https://plain.example/')?.size === RECORDS, 'another webhook is served')
@@ -126,6 +127,7 @@ async function served(machine: WebhookMachine): Promise<ReadonlyMap<string, Read
       for (const event of events) machine.apply(event)
       return replies[0]!.reply
     },
+    access: OPEN_ACCESS,
     sourceTopics: {
       find: (name) => (name === TOPIC ? { topicId: SOURCE.topicId, partitionCount: 1 } : null),
       follow: async (_, offset) =>

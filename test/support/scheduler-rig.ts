@@ -88,7 +88,7 @@ export class SchedulerRig {
       for (const record of records) {
         const decision = this.machine.undeliverable({ target, records: [record] }, this.#now())
         if (decision.missingTopic === undefined) this.#take(decision)
-        else missing.push(decision.missingTopic)
+        else missing.push(decision.missingTopic.name)
       }
     return missing
   }

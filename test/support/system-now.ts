@@ -9,6 +9,8 @@ export function systemNow(wallMs = 0, target: PartitionId | null = null): System
     random: () => 0,
     principal: null,
     routeOf: () => target ?? 'no-topic',
+    denialOf: () => null,
+    sourceOwner: () => undefined,
     isKept: () => false,
     isBlocked: () => false,
     positionOf: () => null,

@@ -25,6 +25,7 @@ export function wordCountSystem(
     sources: {
       reads: (topic) => topic === 'words',
       keyOf: ({ key }) => (key === null ? null : String(key)),
+      definitionOf: () => ({ owner: undefined, rights: [] }),
       startsAt: 'earliest',
     },
     routes: (port) => [

@@ -83,7 +83,7 @@ export class WordCount implements SystemMachine<WordCommand, WordEvent, WordRepl
     const effects: Effect[] = []
     if (this.#output !== null) {
       const record = { key: Buffer.from(word), value: Buffer.from(why) }
-      const target = now.routeOf(this.#output, record)
+      const target = now.routeOf(this.#output, record, undefined)
       if (typeof target === 'object') effects.push({ target, records: [record] })
     }
     return { events: [this.#event(word, by)], replies: [], timers: [], effects }

@@ -48,6 +48,7 @@ export function adminPorts(
     loggers: () => new Map([['root', 'INFO']]),
     certificatesFault: (configs, given) => certificatesFault(options, configs, given),
     prepareAlterations: async (alterations) => services.systems?.removals.prepare(alterations) ?? true,
+    ownerOf: (caller) => JSON.stringify(services.systems?.owners.ownerOf(caller)),
     quotas,
     resolveHost: resolveByDns,
   }

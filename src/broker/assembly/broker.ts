@@ -374,6 +374,7 @@ async function compose(
     ...upkeep,
     clock: settings.clock,
     systems: systems?.hosts ?? new Map(),
+    pauses: systems?.pauses ?? null,
   })
   return {
     ...{ member, claims, settings, directory, registry, metadata, localTopics },

@@ -22,6 +22,7 @@ function rig(answers: (number | null)[]) {
   }
   const sources = {
     reads: (_topic: string, config: object) => 'delayedTarget' in config,
+    definitionOf: null!,
     startsAt: 'earliest',
     ownerOf: () => 'a',
     beginDigest: null!,

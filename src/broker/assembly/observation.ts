@@ -69,6 +69,8 @@ export interface ObservedParts extends Pick<Coordinators, 'coordinator' | 'trans
   readonly peers: { readonly relayedCount: number } | null
   /** The systems on the log, by name. */
   readonly systems: ReadonlyMap<string, CountedHost & MeasuredSystem & BudgetedService>
+  /** Counts paused definitions. Null if the broker hosts no services. */
+  readonly pauses: MeasuredSystem | null
 }
 
 const CLOSE_MS_MAX = 2000
@@ -188,7 +190,7 @@ export class Observation {
     this.metrics.add(coordinatorMetrics(coordinator, transactions, registry, limits, parts.systems))
     this.metrics.add(cleaningMetrics(parts.compactor.counters, parts.housekeeping, parts.scrubber))
     this.metrics.add(clockMetrics(parts.clock))
-    this.metrics.add(systemMetrics(parts.systems.values()))
+    this.metrics.add(systemMetrics([...parts.systems.values(), ...(parts.pauses ? [parts.pauses] : [])]))
     this.metrics.add(serviceMemoryMetrics(parts.systems))
     const { rules, tables, audit } = parts.security
     this.#access = rules && { rules, roles: new RoleBook(tables, rules, this.#environment), audit }

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { promisesSettled } from '../../../test/support/turns.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { OPEN_ACCESS } from '../../machine/system/service-access.ts'
 import type { OpenSystem } from '../../machine/system/system.ts'
 import type { PartitionId } from '../../machine/system/system-machine.ts'
 import { SourceReaders, type SourceSurroundings } from './source-readers.ts'
@@ -31,8 +32,8 @@ it('the partitions of a large source are begun in turns of the event loop', asyn
   const readers = new SourceReaders(
     system,
     { ensure: async () => true, partitionCount: () => 1 },
-    { reads: () => true, keyOf: () => null, startsAt: 'earliest' },
-    around,
+    { reads: () => true, keyOf: () => null, definitionOf: null!, startsAt: 'earliest' },
+    { ...around, access: OPEN_ACCESS },
   )
   readers.start()
   for (const begun of [1, 2, 3, 4, 5]) {

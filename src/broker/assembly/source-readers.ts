@@ -2,6 +2,7 @@ import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { Turn } from '../../base/turn.ts'
 import type { InternalTopic } from '../../machine/internal-topic.ts'
+import type { DefinitionStatus, ServiceAccess } from '../../machine/system/service-access.ts'
 import { SourceReader, type Telling } from '../../machine/system/source-reader.ts'
 import type { OpenSystem, SystemSources } from '../../machine/system/system.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
@@ -21,6 +22,8 @@ export interface SourceSurroundings {
   readonly logger: Logger
 }
 
+type ReaderSurroundings = SourceSurroundings & { readonly access: Pick<ServiceAccess, 'sourceDenial'> }
+
 /** The reading of one partition. */
 interface Reading {
   /** null: it is to begin. */
@@ -39,14 +42,14 @@ export class SourceReaders {
   readonly #system: OpenSystem
   readonly #topic: InternalTopic
   readonly #sources: SystemSources
-  readonly #around: SourceSurroundings
+  readonly #around: ReaderSurroundings
   readonly #readings = new Map<Partition, Reading>()
   readonly #limits: SourceLimits
   #isBeginning = false
   #unsubscribe: () => void = () => {}
   #isClosed = false
 
-  constructor(system: OpenSystem, topic: InternalTopic, sources: SystemSources, around: SourceSurroundings) {
+  constructor(system: OpenSystem, topic: InternalTopic, sources: SystemSources, around: ReaderSurroundings) {
     this.#system = system
     this.#topic = topic
     this.#sources = sources
@@ -106,6 +109,12 @@ export class SourceReaders {
     return reading === undefined ? null : (reading.reader?.unreadFrom ?? 0)
   }
 
+  /** The source topics and why each is paused. The leader of partition 0 reports a topic, so that the cluster counts it once. */
+  *statuses(): Iterable<DefinitionStatus> {
+    for (const { topic, topicId, index } of this.#readings.keys())
+      if (index === 0) yield [topic, this.#around.access.sourceDenial(topicId)]
+  }
+
   /** See `SourceLimits.isUnchecked`. */
   isUnchecked(partition: Partition): boolean {
     return this.#limits.isUnchecked(partition)
@@ -148,12 +157,13 @@ export class SourceReaders {
   }
 
   #readerOf(partition: Partition): SourceReader {
-    const { batchThreads, environment, logger } = this.#around
+    const { access, batchThreads, environment, logger } = this.#around
     return new SourceReader({
       source: new SourcePartition(partition, batchThreads, environment),
       takers: this.#system,
       telling: this.#tellingOf(partition),
       startsAt: this.#sources.startsAt,
+      isPaused: () => this.#sources.isIndexOnly !== true && access.sourceDenial(partition.topicId) !== null,
       environment,
       logger,
     })

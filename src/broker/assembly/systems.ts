@@ -24,7 +24,11 @@ import { AwaitedRecords } from './awaited-records.ts'
 import { CoordinatorPartitions } from './coordinator-partitions.ts'
 import { EffectPartitions } from './effect-partitions.ts'
 import { NeededRecords } from './needed-records.ts'
+import { Owners } from './owners.ts'
+import { PauseMonitor } from './pause-monitor.ts'
 import { RecordsAgain } from './records-again.ts'
+import type { Security } from './security.ts'
+import { BrokerServiceAccess } from './service-access.ts'
 import { memoryConfigOf } from './service-memory.ts'
 import { SourceEnds } from './source-ends.ts'
 import { SourcePages } from './source-pages.ts'
@@ -37,6 +41,7 @@ import { TruncatedServices } from './truncated-services.ts'
 export interface SystemHosting extends SourceSurroundings, SourceLeaders {
   readonly options: BrokerOptions
   readonly localTopics: LocalTopics
+  readonly security: Security
   readonly producerIds: ProducerIdBlocks
   /** Closed with the systems. */
   readonly sender: HttpSender
@@ -51,6 +56,8 @@ export class Systems {
   readonly hosts = new Map<string, OpenSystem>()
   readonly removals: SourceRemovals
   readonly truncated: TruncatedServices
+  readonly owners: Owners
+  readonly pauses: PauseMonitor
   readonly #readers: SourceReaders[] = []
   /** One for each service that has sources. */
   readonly #needed: NeededRecords[] = []
@@ -59,15 +66,14 @@ export class Systems {
   readonly #moments: MomentService
   readonly #sender: HttpSender
 
-  private constructor(
-    moments: MomentService,
-    { sender, options, metadata }: SystemHosting,
-    removals: SourceRemovals,
-  ) {
+  private constructor(moments: MomentService, hosting: SystemHosting, removals: SourceRemovals) {
+    this.owners = new Owners(hosting)
+    this.pauses = new PauseMonitor(this.owners, hosting.environment, hosting.logger)
+    const { options, metadata } = hosting
     this.removals = removals
     this.truncated = new TruncatedServices(this.hosts, options, metadata)
     this.#moments = moments
-    this.#sender = sender
+    this.#sender = hosting.sender
   }
 
   /** Resolves when the machines of all systems serve that have a topic, and their sources are read. */
@@ -108,12 +114,11 @@ export class Systems {
     const name = systemTopic(system.name)
     const shape = systemTopicShape(name, system.partitionCount)
     const topic = new CoordinatorPartitions({ topic: name, shape, metadata, registry, localTopics, calls })
+    const access = new BrokerServiceAccess(system, this.owners, metadata)
     const open = system.open({
       topic,
-      routeOf: routesOf(metadata, registry, [
-        system.sources?.copiesTopic ?? system.historyTopic,
-        system.callsTopic,
-      ]),
+      access,
+      routeOf: routesOf(metadata, registry, access.ownTopics),
       targets: new EffectPartitions({ metadata, registry, producerIds, calls }),
       sourceTopics: {
         ...ends.of(system.hasWorkers ? anySource(system) : system.sources),
@@ -137,8 +142,12 @@ export class Systems {
     this.hosts.set(system.name, open)
     await topic.serve(open)
     if (system.hasWorkers) this.#awaited.push(new AwaitedRecords(open, environment))
-    if (system.sources === null) return
-    const readers = new SourceReaders(open, topic, system.sources, hosting)
+    const readers = system.sources && new SourceReaders(open, topic, system.sources, { ...hosting, access })
+    this.pauses.watch(system.name, function* () {
+      yield* open.statuses()
+      yield* readers?.statuses() ?? []
+    })
+    if (system.sources === null || readers === null) return
     this.#readers.push(readers)
     this.removals.add({ system: open, topic, sources: system.sources })
     this.#needed.push(new NeededRecords(open, system.sources, readers, environment))
@@ -162,6 +171,8 @@ export class Systems {
   }
 
   async close(): Promise<void> {
+    this.owners.close()
+    this.pauses.close()
     for (const readers of this.#readers) readers.close()
     for (const host of this.hosts.values()) host.close()
     await Promise.all([this.#moments.close(), this.#sender.close()])
@@ -182,7 +193,7 @@ function least(answers: readonly (Promise<number> | null)[]): Promise<number> | 
 function routesOf(
   { image }: MetadataNode,
   registry: PartitionRegistry,
-  ownTopics: readonly (string | null)[],
+  ownTopics: readonly string[],
 ): RouteOf {
   return (name, { key }, random, origin) => {
     const topic = image.topics.get(name)

@@ -20,7 +20,7 @@ import {
 } from '../../protocol/generated/index.ts'
 import { isProtectedTopic } from '../../protocol/protected-topics.ts'
 import { THROTTLE_CONFIG_NAMES } from '../options/topic-config.ts'
-import { alteredTargets, replacedTargets } from './config-targets.ts'
+import { alteredTargets } from './config-targets.ts'
 import { type Checks, each, failed, inOrder, needsCluster, open, type Right } from './guards.ts'
 import { told } from './security-checks.ts'
 
@@ -83,7 +83,7 @@ export const ADMIN_CHECKS = {
   ),
   AlterConfigs: inOrder(
     each(['resources', 'responses'], alterRight, resourceOf, refusedResource, defaultAlterConfigsResponse),
-    replacedTargets,
+    alteredTargets<'AlterConfigs'>(),
   ),
   IncrementalAlterConfigs: inOrder(
     each(
@@ -93,7 +93,7 @@ export const ADMIN_CHECKS = {
       refusedResource,
       defaultIncrementalAlterConfigsResponse,
     ),
-    alteredTargets,
+    alteredTargets<'IncrementalAlterConfigs'>(),
   ),
   ListConfigResources: needsCluster('describe-configs', failed(defaultListConfigResourcesResponse)),
   DescribeLogDirs: needsCluster('describe', failed(defaultDescribeLogDirsResponse)),

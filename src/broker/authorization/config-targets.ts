@@ -1,113 +1,106 @@
+import { lackText, type Right, rightsOf, sightOf } from '../../base/rights.ts'
+import { countedTopicRights, delayTopicRights, missingRight } from '../../base/service-rights.ts'
 import type { RequestOf } from '../../protocol/api.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import {
   defaultAlterConfigsResponse,
   defaultCreateTopicsResponse,
   defaultCreateTopicsResponseTopic,
-  defaultIncrementalAlterConfigsResponse,
 } from '../../protocol/generated/index.ts'
+import type { RequestContext } from '../net/handler.ts'
 import { sourceConfigOf } from '../options/topic-config.ts'
-import { type Check, each, inOrder, type Right } from './guards.ts'
+import { answeredBy, type Check, type GuardPorts } from './guards.ts'
 
 const TOPIC = 2
 
-const WRITE_TOPIC: Right = { operation: 'write', type: 'topic' }
-const WRITE_COUNTERS: Right = { operation: 'write', type: 'counter' }
+type Configs = readonly { readonly name: string; readonly value: string | null }[]
+type AlterApi = 'AlterConfigs' | 'IncrementalAlterConfigs'
 
-/** A topic with the configurations that it is to have. */
-interface ConfiguredTopic {
-  readonly name: string
-  readonly configs: readonly { readonly name: string; readonly value: string | null }[]
+interface Denial {
+  readonly errorCode: number
+  readonly errorMessage: string
 }
 
-/**
- * The places to which the broker writes because of a topic's configurations: what comes of its records there is written by nobody else, so
- * whoever sets these needs the right to it.
- */
-const TARGETS: readonly {
-  readonly right: Right
-  readonly config: string
-  /** null: nothing is written. */
-  of(topic: ConfiguredTopic): string | null
-}[] = [
-  {
-    right: WRITE_TOPIC,
-    config: 'delayed.target',
-    of: (topic) => sourceConfigOf(valuesOf(topic)).delayedTarget,
-  },
-  {
-    right: WRITE_COUNTERS,
-    config: 'counter.enable',
-    of: (topic) => (sourceConfigOf(valuesOf(topic)).isCounted ? topic.name : null),
-  },
-]
-
-function valuesOf({ configs }: ConfiguredTopic): ReadonlyMap<string, string> {
-  return new Map(configs.map(({ name, value }) => [name, value ?? '']))
-}
-
-function refusalOf(config: string, errorCode: number) {
-  return {
-    errorCode,
-    errorMessage: `Setting ${config} requires write permission on the ${config === 'delayed.target' ? 'target topic' : 'counter namespace of the topic (the counter resource named after it)'}`,
+/** The error for a client that may not own the services that these configs start, or null (ADR 45). */
+function denialOf(
+  { authorizer, topics }: GuardPorts,
+  { connection }: RequestContext,
+  topic: string,
+  configs: Configs,
+): Denial | null {
+  const { delayedTarget, isCounted } = sourceConfigOf(
+    new Map(configs.map(({ name, value }) => [name, value?.trim() ?? ''])),
+  )
+  const deny = (config: string, rights: readonly Right[]): Denial | null => {
+    const hasTopic = (name: string): boolean => topics.idOf(name) !== null
+    const missing = missingRight(
+      rights,
+      hasTopic,
+      rightsOf(authorizer, connection),
+      sightOf(authorizer, connection),
+    )
+    if (missing === null) return null
+    const errorMessage = `Cannot set ${config}: ${lackText(connection, missing)}`
+    return { errorCode: ERROR_CODES.TOPIC_AUTHORIZATION_FAILED, errorMessage }
   }
+  return (
+    (delayedTarget === null ? null : deny('delayed.target', delayTopicRights(topic, delayedTarget))) ??
+    (isCounted ? deny('counter.enable', countedTopicRights(topic)) : null)
+  )
 }
 
-/** CreateTopics: the targets of new topics. */
-export const createdTargets: Check<'CreateTopics'> = inOrder(
-  ...TARGETS.map(({ right, config, of }) =>
-    each<'CreateTopics', 'topics', 'topics'>(
-      ['topics', 'topics'],
-      right,
-      of,
-      ({ name }, errorCode) => ({
-        ...defaultCreateTopicsResponseTopic(),
-        ...refusalOf(config, errorCode),
-        name,
-        configs: [],
-      }),
-      defaultCreateTopicsResponse,
-    ),
-  ),
-)
-
-type AlteredResource = RequestOf<'AlterConfigs' | 'IncrementalAlterConfigs'>['resources'][number]
-
-/** The target of a topic whose configurations are altered, by those that the request sets. */
-function alteredTarget(of: (topic: ConfiguredTopic) => string | null) {
-  return ({ resourceType, resourceName, configs }: AlteredResource): string | null =>
-    resourceType === TOPIC ? of({ name: resourceName, configs }) : null
+/** Splits the items of a request into those that are allowed and the responses for the others. */
+function split<Item, Refusal>(
+  items: readonly Item[],
+  refusalOf: (item: Item) => Refusal | null,
+): { readonly allowed: Item[]; readonly refusals: Refusal[] } {
+  const allowed: Item[] = []
+  const refusals: Refusal[] = []
+  for (const item of items) {
+    const refusal = refusalOf(item)
+    if (refusal === null) allowed.push(item)
+    else refusals.push(refusal)
+  }
+  return { allowed, refusals }
 }
 
-function refusedResource(config: string) {
-  return ({ resourceType, resourceName }: AlteredResource, errorCode: number) => ({
-    ...refusalOf(config, errorCode),
-    resourceType,
-    resourceName,
+/** CreateTopics: checks the configs that start a service. */
+export const createdTargets: Check<'CreateTopics'> = (ports) => (request, context, handler) => {
+  const { allowed, refusals } = split(request.topics, ({ name, configs }) => {
+    const denial = denialOf(ports, context, name, configs)
+    return denial && { ...defaultCreateTopicsResponseTopic(), ...denial, name, configs: [] }
   })
+  if (refusals.length === 0) return handler(request, context)
+  const rest =
+    allowed.length === 0 ? defaultCreateTopicsResponse() : handler({ ...request, topics: allowed }, context)
+  return answeredBy<'CreateTopics'>(rest, (response) => ({
+    ...response,
+    topics: [...response.topics, ...refusals],
+  }))
 }
 
-/** AlterConfigs: the targets that topics are to have. */
-export const replacedTargets: Check<'AlterConfigs'> = inOrder(
-  ...TARGETS.map(({ right, config, of }) =>
-    each<'AlterConfigs', 'resources', 'responses'>(
-      ['resources', 'responses'],
-      right,
-      alteredTarget(of),
-      refusedResource(config),
-      defaultAlterConfigsResponse,
-    ),
-  ),
-)
-
-/** IncrementalAlterConfigs: the targets that topics are given. */
-export const alteredTargets: Check<'IncrementalAlterConfigs'> = inOrder(
-  ...TARGETS.map(({ right, config, of }) =>
-    each<'IncrementalAlterConfigs', 'resources', 'responses'>(
-      ['resources', 'responses'],
-      right,
-      alteredTarget(of),
-      refusedResource(config),
-      defaultIncrementalAlterConfigsResponse,
-    ),
-  ),
-)
+/** AlterConfigs and IncrementalAlterConfigs: checks the configs that start a service. */
+export function alteredTargets<Api extends AlterApi>(): Check<Api> {
+  // The two APIs differ only in a field that this check does not read.
+  const check: Check<'AlterConfigs'> = (ports) => (request, context, handler) => {
+    const refusalOf = ({
+      resourceType,
+      resourceName,
+      configs,
+    }: RequestOf<'AlterConfigs'>['resources'][number]) => {
+      const denial = resourceType === TOPIC ? denialOf(ports, context, resourceName, configs) : null
+      return denial && { ...denial, resourceType, resourceName }
+    }
+    const { allowed, refusals } = split(request.resources, refusalOf)
+    if (refusals.length === 0) return handler(request, context)
+    const rest =
+      allowed.length === 0
+        ? defaultAlterConfigsResponse()
+        : handler({ ...request, resources: allowed }, context)
+    return answeredBy<'AlterConfigs'>(rest, (response) => ({
+      ...response,
+      responses: [...response.responses, ...refusals],
+    }))
+  }
+  return check as unknown as Check<Api>
+}

@@ -37,7 +37,7 @@ export type Checks = { readonly [A in ApiName]?: Check<A> }
 /** The right to do something to a resource of a type. */
 export interface Right {
   readonly operation: Operation
-  readonly type: (typeof KAFKA_RESOURCE_TYPES)[number] | 'counter'
+  readonly type: (typeof KAFKA_RESOURCE_TYPES)[number]
 }
 
 /** The error of a client that lacks a right to a resource of a type. */
@@ -48,8 +48,6 @@ const DENIED: { readonly [T in Right['type']]: number } = {
   'transactional-id': ERROR_CODES.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
   'delegation-token': ERROR_CODES.DELEGATION_TOKEN_AUTHORIZATION_FAILED,
   user: ERROR_CODES.CLUSTER_AUTHORIZATION_FAILED,
-  // Kafka knows no counters: these are of a topic.
-  counter: ERROR_CODES.TOPIC_AUTHORIZATION_FAILED,
 }
 
 /** The same ports for questions that refuse nobody: no note is taken of these. */

@@ -34,6 +34,7 @@ export const node = whole(0, INT32_MAX)
 const index = whole(0, INT32_MAX)
 const int32 = whole(-INT32_MAX - 1, INT32_MAX)
 const words = text(TEXT_LENGTH_MAX)
+const owner: Shape<string | undefined> = (value) => value === undefined || words(value)
 const nodes = listOf(int32, REPLICAS_MAX)
 export const isReplicaName: Shape<ReplicaId> = (value): value is ReplicaId =>
   typeof value === 'string' && isReplicaId(value)
@@ -59,6 +60,7 @@ const COMMANDS: { readonly [Kind in MetadataCommand['kind']]: Shape<Fields<Kind>
         replicationFactor: int32,
         assignment: nullOr(listOf(objectOf({ index: int32, replicas: nodes }), ITEMS_MAX)),
         configs: listOf(pairOf(words, nullOr(words)), ITEMS_MAX),
+        owner,
       }),
       ITEMS_MAX,
     ),
@@ -81,6 +83,7 @@ const COMMANDS: { readonly [Kind in MetadataCommand['kind']]: Shape<Fields<Kind>
         resource: oneOf('topic', 'broker', 'group', 'client-metrics', 'client-quota', 'access'),
         name: words,
         replace: flag,
+        owner,
         changes: listOf(
           objectOf({
             name: words,

@@ -15,6 +15,7 @@ import { definitionOf, listenerOptionOf } from '../options/listener-options.ts'
 import { JVM } from '../options/reasons.ts'
 import { delayedTargetOf, sourceConfigOf, topicDefaultsFault } from '../options/topic-config.ts'
 import { topicOptions } from '../options/topic-options.ts'
+import { isOwnerConfig, ownerChanges } from './config-owners.ts'
 import type { ConfigAlteration, ItemOutcome } from './metadata-command.ts'
 import type { ConfigChange, ConfigResource } from './metadata-event.ts'
 import { lengthOf, type MetadataImage } from './metadata-image.ts'
@@ -55,6 +56,7 @@ export function topicConfigsFault(
   const tooMuch = sizeFault(overrides, 'topic')
   if (tooMuch !== null) return tooMuch
   for (const [name, text] of overrides) {
+    if (isOwnerConfig(name)) continue
     if (!isTopicOption(name)) return unknownName(name, Object.keys(topicOptions))
     const parsed = parseOption(name, topicOptions[name], text)
     if ('fault' in parsed) return parsed.fault
@@ -183,8 +185,18 @@ export function plannedChanges(
     planned.set(name, text)
   }
   if (alteration.replace) for (const name of present.keys()) if (!named.has(name)) planned.set(name, null)
+  if (resource === 'topic') planOwners(planned, alteration.owner)
   const changes = [...planned].filter(([name, value]) => (present.get(name) ?? null) !== value)
   return { changes }
+}
+
+/** Makes the client the owner of the service configs that it sets, and keeps it from deleting an owner. */
+function planOwners(planned: Map<string, string | null>, owner: string | undefined): void {
+  const given = new Map<string, string>()
+  for (const [name, value] of planned)
+    if (isOwnerConfig(name)) planned.delete(name)
+    else if (value !== null) given.set(name, value)
+  for (const [name, value] of ownerChanges(given, owner)) planned.set(name, value)
 }
 
 /** Checks what a resource would have after an alteration, taken together. NONE, or why not. */

@@ -22,6 +22,8 @@ export interface TopicCreation {
   /** The replicas of each partition; null: the broker chooses. */
   readonly assignment: readonly PartitionAssignment[] | null
   readonly configs: readonly (readonly [name: string, value: string | null])[]
+  /** The client as an `Owner`, in JSON. It is stored with configs that start a service. */
+  readonly owner?: string | undefined
 }
 
 /** The replicas that somebody chose for one partition, the preferred leader first. */
@@ -50,6 +52,8 @@ export interface ConfigAlteration {
   readonly name: string
   /** Drops every config that is not named. */
   readonly replace: boolean
+  /** The client as an `Owner`, in JSON. It is stored with configs that start a service. */
+  readonly owner?: string | undefined
   readonly changes: readonly {
     readonly name: string
     readonly operation: ConfigOperation

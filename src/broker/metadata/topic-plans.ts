@@ -6,6 +6,7 @@ import type { BrokerOptions } from '../options/broker-options.ts'
 import { isFault, orderedAssignment, replicasFault, spreadReplicas, unheardFault } from './assignment.ts'
 import { dutiesOf, isToBeEmpty, placeableBrokers } from './broker-duty.ts'
 import { heardBrokers } from './broker-image.ts'
+import { isOwnerConfig, ownerChanges } from './config-owners.ts'
 import { topicConfigsFault } from './config-rules.ts'
 import { isInternalTopic, isReservedTopic } from './internal-topics.ts'
 import {
@@ -60,8 +61,11 @@ export function planTopic(
   const configs = new Map<string, string>()
   for (const [option, value] of creation.configs) {
     if (value === null) return refused(ERROR_CODES.INVALID_CONFIG, `Topic config ${option} must have a value`)
+    if (isOwnerConfig(option)) return refused(ERROR_CODES.INVALID_CONFIG, `Only brokers can set ${option}`)
     configs.set(option, value.trim())
   }
+  for (const [option, value] of ownerChanges(configs, creation.owner))
+    if (value !== null) configs.set(option, value)
   const wrong = topicConfigsFault(configs, options, state.dynamicConfigs)
   if (wrong !== null) return refused(ERROR_CODES.INVALID_CONFIG, wrong)
   return {

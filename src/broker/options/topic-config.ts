@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { type OptionDefinition, type OptionValues, parseOption } from '../../base/options.ts'
+import type { Owner } from '../../base/owner.ts'
 import type { Compression } from '../../protocol/record-batch.ts'
 import {
   type DynamicBrokerConfigs,
@@ -120,11 +121,37 @@ export const THROTTLE_CONFIG_NAMES: readonly string[] = [
 /** The topic configs that `sourceConfigOf` reads. */
 export const SOURCE_CONFIG_NAMES: readonly string[] = ['counter.enable', 'delayed.target']
 
-/** The part of a topic's config by which systems on the log go. */
-export function sourceConfigOf(
-  overrides: ReadonlyMap<string, string>,
-): Pick<TopicConfig, 'isCounted' | 'delayedTarget'> {
-  return { isCounted: isCounted(overrides), delayedTarget: delayedTargetOf(overrides) }
+/** The hidden topic configs that store, as JSON, who last set `counter.enable` and `delayed.target` (ADR 45). */
+export const OWNER_CONFIGS = { counter: 'counter.enable.owner', delayed: 'delayed.target.owner' } as const
+
+type SourceSettings = Pick<TopicConfig, 'isCounted' | 'delayedTarget'> & {
+  readonly counterOwner: Owner | undefined
+  readonly delayedOwner: Owner | undefined
+}
+
+const sourceConfigs = new WeakMap<ReadonlyMap<string, string>, SourceSettings>()
+
+/** The part of a topic's config that built-in services use. Cached, so `overrides` must not change afterwards. */
+export function sourceConfigOf(overrides: ReadonlyMap<string, string>): SourceSettings {
+  const cached = sourceConfigs.get(overrides)
+  if (cached !== undefined) return cached
+  const config = {
+    isCounted: isCounted(overrides),
+    delayedTarget: delayedTargetOf(overrides),
+    counterOwner: ownerIn(overrides.get(OWNER_CONFIGS.counter)),
+    delayedOwner: ownerIn(overrides.get(OWNER_CONFIGS.delayed)),
+  }
+  sourceConfigs.set(overrides, config)
+  return config
+}
+
+/** The text can come from a client's request that has not been validated yet. */
+function ownerIn(text: string | undefined): Owner | undefined {
+  try {
+    return text === undefined ? undefined : (JSON.parse(text) as Owner)
+  } catch {
+    return undefined
+  }
 }
 
 function isCounted(overrides: ReadonlyMap<string, string>): boolean {

@@ -1,6 +1,7 @@
 import { inOrder, type Page } from '../../base/first-names.ts'
 import type { HttpRequest } from '../../base/http-route.ts'
 import type { Int64 } from '../../base/int64.ts'
+import { ownershipFields } from '../../base/owner.ts'
 import { isRefused, type Refused } from '../../machine/answers.ts'
 import type { SourceEnd, SourceTopic, SourceTopics } from '../../machine/system/source-topics.ts'
 import type { RoutePort } from '../../machine/system/system.ts'
@@ -57,7 +58,8 @@ export class Counters {
     more: Pick<CounterQuery, 'sketch' | 'sinceS'> = {},
   ): Promise<CounterValue | Refused> {
     if (await this.#port.isUnused()) return { value: null, offsets: null, window: null }
-    const source = this.#port.sourceTopics?.find(namespace) ?? null
+    const found = this.#port.sourceTopics?.find(namespace) ?? null
+    const source = found && { topicId: found.topicId, partitionCount: found.partitionCount }
     const query: CounterQuery = { namespace, name, source, lengthS, ...more }
     return (await this.#port.query(machineKeyOf(namespace, name), query)) as CounterValue | Refused
   }
@@ -87,7 +89,10 @@ export class Counters {
 
   /** The members of an answer that say how far its topic is counted; of another namespace none. `offsets`: see `CounterValue`. */
   async standing(namespace: string, offsets: readonly number[] | null): Promise<object> {
-    return offsets === null ? {} : { as_of_offset: offsets, lag_ms: await this.#lagMs(namespace, offsets) }
+    if (offsets === null) return {}
+    const source = this.#port.sourceTopics?.find(namespace)
+    const ownership = ownershipFields(source?.owner, source?.denial)
+    return { as_of_offset: offsets, lag_ms: await this.#lagMs(namespace, offsets), ...ownership }
   }
 
   /** The age of the oldest record of its topic that is not counted yet, ms; null: it is not known. */

@@ -1,5 +1,5 @@
 import type { JsonSchema } from '../../base/http-route.ts'
-import { exactObject, NEXT_PAGE, object } from '../../base/json-shapes.ts'
+import { exactObject, NEXT_PAGE, object, ownershipMembers } from '../../base/json-shapes.ts'
 import { LENGTH } from '../../base/rate/definition.ts'
 import { COUNTER_NAME } from '../../protocol/increment.ts'
 import { NAMESPACE } from './counter-name.ts'
@@ -142,6 +142,7 @@ export const STANDING: Readonly<Record<string, JsonSchema>> = {
     description:
       'For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown.',
   },
+  ...ownershipMembers('the counting of the topic'),
 }
 
 /** A counter, and how far its topic is counted. */

@@ -1,3 +1,4 @@
+import { countedTopicRights } from '../../base/service-rights.ts'
 import { defineSystem } from '../../machine/system/system.ts'
 import type { CounterCommand, CounterQuery, CounterReply } from './counter-command.ts'
 import { type CounterEvent, counterCodec } from './counter-event.ts'
@@ -34,6 +35,7 @@ export const counters = defineSystem<CounterCommand, CounterEvent, CounterReply,
   }),
   sources: {
     reads: (_topic, { isCounted }) => isCounted,
+    definitionOf: (topic, { counterOwner }) => ({ owner: counterOwner, rights: countedTopicRights(topic) }),
     startsAt: 'earliest',
     beginDigest: (topic, machineOf, isFine) => new TopicDigest(topic, machineOf, isFine),
   },

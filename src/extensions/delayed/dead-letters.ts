@@ -1,8 +1,13 @@
-import type { Effect, EffectRecord, PartitionId, SystemNow } from '../../machine/system/system-machine.ts'
+import { delayDeadLetterTopic } from '../../base/service-rights.ts'
+import type {
+  Effect,
+  EffectRecord,
+  MissingTopic,
+  PartitionId,
+  SystemNow,
+} from '../../machine/system/system-machine.ts'
 import { deadLetter, type WaitingPlace } from './delivered-record.ts'
 
-/** Ends the name of the topic for records of a waiting room that can't be delivered. */
-const SUFFIX = '.dlq'
 /** After that it is looked again whether there is such a topic. */
 const AGAIN_MS = 500
 /** A topic that is missing for longer can't be made, it seems: its name is too long, or a policy refuses it. */
@@ -14,7 +19,7 @@ export class DeadLetters {
   /** Monotonic, by waiting room. */
   readonly #missingSince = new Map<string, number>()
 
-  /** The effect of a record that can't be delivered; null: there is no topic for it. */
+  /** The effect of a record that can't be delivered; null: there is no topic for it, or the owner may not write to it. */
   effectOf(
     record: EffectRecord,
     room: PartitionId,
@@ -22,9 +27,11 @@ export class DeadLetters {
     reason: string,
     now: SystemNow,
   ): Effect | null {
-    const topic = this.topicOf(place.topic)
+    const topic = delayDeadLetterTopic(place.topic)
+    const owner = now.sourceOwner(room.topicId)
     const letter = deadLetter(record, place, reason)
-    const target = now.routeOf(topic, letter, room)
+    const target = now.routeOf(topic, letter, owner, room)
+    if (target === 'denied') return null
     if (target === 'no-topic') {
       if (!this.#missingSince.has(place.topic)) this.#missingSince.set(place.topic, now.monotonicMs)
       return null
@@ -33,11 +40,12 @@ export class DeadLetters {
     if (typeof target === 'object') return { target, records: [letter] }
     // The topic is compacted.
     const keyed = { ...letter, key: Buffer.from(`${place.partition}-${place.offset}`) }
-    return { target: now.routeOf(topic, keyed, room) as PartitionId, records: [keyed] }
+    return { target: now.routeOf(topic, keyed, owner, room) as PartitionId, records: [keyed] }
   }
 
-  topicOf(room: string): string {
-    return room + SUFFIX
+  /** The dead-letter topic of a delay topic, to be created for that topic's owner. */
+  missingTopic(room: PartitionId, topic: string, now: SystemNow): MissingTopic {
+    return { name: delayDeadLetterTopic(topic), actor: now.sourceOwner(room.topicId) }
   }
 
   /** Whether the topic of a waiting room is missing for so long that nothing can wait for it but in the room. */

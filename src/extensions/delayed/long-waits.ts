@@ -1,5 +1,6 @@
 import type { Agenda } from '../../machine/moments/agenda.ts'
 import { partitionOfKey } from '../../machine/partition-of-key.ts'
+import { SERVICE } from '../../machine/system/service-access.ts'
 import type {
   FoundRecord,
   PartitionId,
@@ -67,12 +68,12 @@ export class LongWaits {
     if (moment === null || record === null || record.isTooLarge === true) return NOTHING
     const { room, offset } = moment
     const copy = copiedRecord(record, room.id, offset)
-    const route = now.routeOf(COPIES_TOPIC, copy)
+    const route = now.routeOf(COPIES_TOPIC, copy, SERVICE)
     if (typeof route === 'object') {
       const target = { topicId: route.topicId, partition: partitionOfKey(roomKey(room.id), MACHINE_COUNT) }
       return { events: [], effects: [{ target, records: [copy] }] }
     }
     this.#agenda.add(now.wallMs + TOPIC_MS, -1 - id)
-    return { ...NOTHING, missingTopic: COPIES_TOPIC }
+    return { ...NOTHING, missingTopic: { name: COPIES_TOPIC, actor: SERVICE } }
   }
 }

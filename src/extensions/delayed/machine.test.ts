@@ -31,6 +31,8 @@ function begun() {
   return { machine, moments, wait, due }
 }
 
+const positionsOf: SystemNow['positionsOf'] = () => ({ topicId: ROOM.topicId, offsets: [] })
+
 function foundRecord(offset: number, delayedTarget: string | null = 'orders'): FoundRecord {
   const record = { offset, timestamp: 5, key: Buffer.from('k'), value: Buffer.from('v'), headers: [] }
   return { ...record, source: ROOM, topic: 'orders.delay', config: { isCounted: false, delayedTarget } }
@@ -165,7 +167,10 @@ describe('a machine of delayed records', () => {
   it('has a topic made for what it can not deliver, and sends it there with the reason', () => {
     const { machine, moments, wait, due } = begun()
     wait([1, 1_000])
-    expect(due(0, systemNow(1_000), foundRecord(1))).toEqual({ events: [], missingTopic: 'orders.delay.dlq' })
+    expect(due(0, systemNow(1_000), foundRecord(1))).toEqual({
+      events: [],
+      missingTopic: { name: 'orders.delay.dlq' },
+    })
     expect(moments).toHaveLength(2)
     const now = systemNow(1_500)
     const isThere = {
@@ -189,11 +194,11 @@ describe('a machine of delayed records', () => {
     const { effects } = due(0, systemNow(1_000, TARGET), foundRecord(1))
     const now = systemNow(1_100)
     const routeOf = (topic: string) => (topic === 'orders.delay' ? ROOM : 'no-topic')
-    expect(machine.undeliverable(effects![0]!, { ...now, routeOf } as SystemNow)).toEqual({
+    expect(machine.undeliverable(effects![0]!, { ...now, routeOf, positionsOf } as SystemNow)).toEqual({
       events: [],
-      missingTopic: 'orders.delay.dlq',
+      missingTopic: { name: 'orders.delay.dlq' },
     })
-    expect(machine.undeliverable(effects![0]!, systemNow(1_200, TARGET))).toMatchObject({
+    expect(machine.undeliverable(effects![0]!, { ...systemNow(1_200, TARGET), positionsOf })).toMatchObject({
       events: [],
       effects: [{ target: TARGET }],
     })
@@ -206,6 +211,7 @@ describe('a dead letter whose topic is deleted before it is there', () => {
     wait([1, 1_000])
     const letters = {
       ...systemNow(1_000),
+      positionsOf,
       routeOf: (topic: string) => (topic === 'gone' ? 'no-topic' : TARGET),
     }
     const former = [{ key: 'scheduled-in', value: Buffer.from('another/0/8') }]
@@ -218,7 +224,7 @@ describe('a dead letter whose topic is deleted before it is there', () => {
 describe('a record for which there can be no topic of dead letters', () => {
   const at = (wallMs: number) => {
     const routeOf = (topic: string) => (topic === 'orders.delay' ? ROOM : 'no-topic')
-    return { ...systemNow(wallMs), monotonicMs: wallMs, routeOf } as SystemNow
+    return { ...systemNow(wallMs), monotonicMs: wallMs, routeOf, positionsOf } as SystemNow
   }
 
   it('is tried again and again, and seldom after a minute', () => {

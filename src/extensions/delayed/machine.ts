@@ -51,6 +51,8 @@ type Decision = SystemDecision<CancelCommand, DelayedEvent, DelayedReply>
 const NOTHING: Decision = { events: [] }
 /** Records that wait: some 200 MB of them. */
 const WEIGHT_MAX = 4_000_000
+/** The delay before a record is tried again if its owner has just lost a permission. */
+const DENIED_MS = 1_000
 
 /**
  * Delivers the records of waiting rooms in their time. It keeps where they lie and when they are due, and sees each again when that has
@@ -156,11 +158,15 @@ export class DelayedMachine
       return NOTHING
     }
     if (record === null) return { events: [this.#ended(room, offset, 'deleted')] }
-    const target = record.config.delayedTarget
+    const { delayedTarget: target, delayedOwner: owner } = record.config
     const place = { topic: room.topic, partition: room.id.partition, offset }
     const waited = { name: room.nameOf(offset), dueMs, firedAt: this.#firedAt(now.wallMs) }
     const delivered = deliveredRecord(record, place, waited)
-    const routed = target === null ? 'no-target' : now.routeOf(target, delivered, room.id)
+    const routed = target === null ? 'no-target' : now.routeOf(target, delivered, owner, room.id)
+    if (routed === 'denied') {
+      this.#agenda.add(now.wallMs + DENIED_MS, id)
+      return NOTHING
+    }
     const route = record.isTooLarge === true ? 'too-large' : routed
     if (typeof route === 'object') {
       this.#tallies.late(room.topic, now.wallMs - dueMs)
@@ -170,7 +176,7 @@ export class DelayedMachine
     const effect = this.#deadLetters.effectOf(record, room.id, place, reasonOf(route, target), now)
     if (effect !== null) return { events: [this.#ended(room, offset, 'dead-lettered')], effects: [effect] }
     this.#agenda.add(now.wallMs + this.#deadLetters.againMs(room.topic, now), id)
-    return { ...NOTHING, missingTopic: this.#deadLetters.topicOf(room.topic) }
+    return { ...NOTHING, missingTopic: this.#deadLetters.missingTopic(room.id, room.topic, now) }
   }
 
   #firedAt(nowMs: number): RecordHeader {
@@ -186,14 +192,18 @@ export class DelayedMachine
     const returned = cameBack(records[0]!)
     if (returned === null) return NOTHING
     const { record, place, reason } = returned
-    const origin = now.routeOf(place.topic, record)
-    if (typeof origin === 'string') return NOTHING
-    const room = { topicId: origin.topicId, partition: place.partition }
+    const topicId = now.positionsOf(place.topic)?.topicId
+    if (topicId === undefined) return NOTHING
+    const room = { topicId, partition: place.partition }
     const effect = this.#deadLetters.effectOf(record, room, place, reason, now)
-    if (effect === null)
-      return this.#deadLetters.isGivenUp(place.topic, now)
+    if (effect === null) {
+      const canReturn =
+        this.#deadLetters.isGivenUp(place.topic, now) &&
+        typeof now.routeOf(place.topic, record, now.sourceOwner(topicId)) === 'object'
+      return canReturn
         ? { events: [], effects: [{ target: room, records: [returnedRecord(record)] }] }
-        : { ...NOTHING, missingTopic: this.#deadLetters.topicOf(place.topic) }
+        : { ...NOTHING, missingTopic: this.#deadLetters.missingTopic(room, place.topic, now) }
+    }
     this.#tallies.ended(place.topic, 'dead-lettered')
     return { events: [], effects: [effect] }
   }

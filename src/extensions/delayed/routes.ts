@@ -1,4 +1,5 @@
 import { type HttpAnswer, type HttpRequest, type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
+import { ownershipFields } from '../../base/owner.ts'
 import { isRefused, type Refused } from '../../machine/answers.ts'
 import type { SourceTopic } from '../../machine/system/source-topics.ts'
 import type { RoutePort } from '../../machine/system/system.ts'
@@ -90,7 +91,7 @@ async function list(
       else records.push({ schedule_id: name, partition, offset, scheduled_for: scheduledFor })
     }
   }
-  return jsonAnswer(200, { waiting, records, next })
+  return jsonAnswer(200, { waiting, records, next, ...ownershipFields(room.owner, room.denial) })
 }
 
 async function partOf(

@@ -1,5 +1,5 @@
 import type { JsonSchema } from '../../base/http-route.ts'
-import { CURSOR, NEXT_PAGE } from '../../base/json-shapes.ts'
+import { CURSOR, NEXT_PAGE, ownershipMembers } from '../../base/json-shapes.ts'
 
 /** The waiting room that a path names. */
 export const TOPIC_PARAMETER: Readonly<Record<string, JsonSchema>> = {
@@ -61,6 +61,7 @@ export const WAITING_PAGE: JsonSchema = {
       description: 'The pending delayed records, sorted by partition and offset.',
     },
     next: NEXT_PAGE,
+    ...ownershipMembers('delivery'),
   },
   required: ['waiting', 'records', 'next'],
   description: 'A page of pending delayed records.',

@@ -1,3 +1,4 @@
+import { delayTopicRights } from '../../base/service-rights.ts'
 import { defineSystem } from '../../machine/system/system.ts'
 import { WAITING_BYTES_MAX } from '../../protocol/delivery.ts'
 import { COPIES_TOPIC, CopiesDigest } from './copied-record.ts'
@@ -21,6 +22,11 @@ export const delayed = defineSystem<CancelCommand, DelayedEvent, DelayedReply, W
   routes: delayedRoutes,
   sources: {
     reads: (topic, { delayedTarget }) => delayedTarget !== null || topic === COPIES_TOPIC,
+    definitionOf: (topic, { delayedOwner, delayedTarget }) => ({
+      owner: delayedOwner,
+      rights: delayTopicRights(topic, delayedTarget),
+    }),
+    isIndexOnly: true,
     startsAt: 'earliest',
     beginDigest: (topic, machineOf, _isFine, source) =>
       topic === COPIES_TOPIC ? new CopiesDigest(source) : new WaitingDigest(topic, source, machineOf),

@@ -20,6 +20,7 @@ function waiting() {
     environment,
     submit,
     isUnused: async () => false,
+    authorize: () => undefined,
     sourceTopics: null,
     sender: null,
     keyring: new Keyring(),

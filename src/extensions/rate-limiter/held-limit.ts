@@ -1,4 +1,5 @@
 import { ByteAccount } from '../../base/byte-account.ts'
+import type { Owner } from '../../base/owner.ts'
 import { KEYS_DEFAULT } from '../../base/rate/definition.ts'
 import { hashSecret } from '../../base/rate/key-hash.ts'
 import { KeyedLimit } from '../../base/rate/keyed-limit.ts'
@@ -44,6 +45,7 @@ const TELL_MS = 1_000
 /** A limit as its machine holds it, and what is counted about it. */
 export class HeldLimit implements AskedLimit {
   rule: Rule
+  owner: Owner | undefined
   readonly secret: number
   /** The number of the change by which it came, in its machine. */
   readonly since: number

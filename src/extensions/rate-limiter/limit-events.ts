@@ -1,3 +1,4 @@
+import type { Owner } from '../../base/owner.ts'
 import type { Effect, EffectRecord, SystemNow } from '../../machine/system/system-machine.ts'
 
 /** A check that is worth an event: one that was allowed close to the limit's end, rejected, or let pass by a limit in the shadow. */
@@ -6,6 +7,7 @@ export type Notable = 'near' | 'rejected' | 'shadow'
 /** The key of a limit that events are about. */
 interface Subject {
   readonly topic: string
+  readonly owner?: Owner | undefined
   readonly domain: string
   readonly limit: string
   readonly key: string
@@ -35,17 +37,17 @@ export class LimitEvents {
     counts[notable] += count
   }
 
-  /** Hands over the second's records, as far as their topics are there. */
+  /** Hands over the second's records, as far as their topics exist and their owners may write to them. */
   take(now: SystemNow): readonly Effect[] {
     const all = [...this.#counts.values()]
     this.#counts.clear()
     const effects: Effect[] = []
     let byteLength = 0
-    for (const { topic, ...event } of all) {
+    for (const { topic, owner, ...event } of all) {
       const record: EffectRecord = { key: Buffer.from(event.key), value: Buffer.from(JSON.stringify(event)) }
       byteLength += record.key!.length + record.value!.length
       if (byteLength > BYTES_MAX) break
-      const target = now.routeOf(topic, record)
+      const target = now.routeOf(topic, record, owner)
       if (typeof target !== 'string' && !now.isBlocked(target)) effects.push({ target, records: [record] })
     }
     return effects

@@ -1,9 +1,11 @@
 import { ByteAccount } from '../../base/byte-account.ts'
+import type { Owner } from '../../base/owner.ts'
 import type { KeptRow } from '../../base/rate/keyed-limit.ts'
 import { SteadyClock } from '../../base/rate/steady-clock.ts'
 import { type VersionCondition, versionFault } from '../../base/version-condition.ts'
 import type { TimerChange } from '../../machine/machine.ts'
 import { StateMap } from '../../machine/state-map.ts'
+import type { DefinitionStatus, DenialOf } from '../../machine/system/service-access.ts'
 import type { SystemDecision, SystemMachine, SystemNow } from '../../machine/system/system-machine.ts'
 import type { SystemSample } from '../../machine/system/system-metric.ts'
 import { type CheckResult, checkLevels, levelsOf, TURN_WORK_MAX, workOf } from './check-limits.ts'
@@ -13,7 +15,7 @@ import { HeldLimit, type LimitCounts, type Tell } from './held-limit.ts'
 import type { LimitCheck } from './limit-check.ts'
 import { LimitEvents } from './limit-events.ts'
 import { countOf } from './limit-metrics.ts'
-import type { Rule } from './rule.ts'
+import { type Rule, rightsOfRule } from './rule.ts'
 import { versionOf } from './rule-version.ts'
 import { fromStoredRule, type StoredRule, toStoredRule } from './stored-rule.ts'
 import { keepsThrottles, THROTTLE_RULE, type Throttle, type Throttled, throttleAll } from './throttle.ts'
@@ -22,7 +24,12 @@ import { UsedKeys } from './used-keys.ts'
 
 /** A command about the limits of a domain. */
 export type LimiterCommand = { readonly domain: string } & (
-  | { readonly kind: 'set'; readonly rule: Rule; readonly condition?: VersionCondition }
+  | {
+      readonly kind: 'set'
+      readonly rule: Rule
+      readonly owner?: Owner | undefined
+      readonly condition?: VersionCondition
+    }
   | { readonly kind: 'delete'; readonly name: string; readonly condition?: VersionCondition }
   /** null: all of them. */
   | { readonly kind: 'list'; readonly name: string | null }
@@ -64,6 +71,7 @@ export type LimiterEvent = { readonly domain: string; readonly name: string } & 
       readonly atMs?: number
       /** In checkpoints: see HeldLimit.slotCount. */
       readonly slotCount?: number
+      readonly owner?: Owner | undefined
     }
   | { readonly kind: 'deleted' }
   /** The use of some keys, as it was at the time of the event. */
@@ -74,6 +82,9 @@ export type LimiterEvent = { readonly domain: string; readonly name: string } & 
 export interface LimitState {
   readonly rule: Rule
   readonly counts: LimitCounts
+  readonly owner?: Owner | undefined
+  /** Why the limit writes no events. */
+  readonly denial?: string | undefined
 }
 
 export type LimiterReply =
@@ -151,11 +162,17 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         this.#isTelling = false
         return { events: [], effects: this.#events.take(now) }
       case 'list':
-        return { events: [], replies: [{ ticket, reply: { limits: this.#states(domain, command.name) } }] }
+        return {
+          events: [],
+          replies: [{ ticket, reply: { limits: this.#states(domain, command.name, now) } }],
+        }
       case 'watch': {
         const { asked } = command
         if (asked !== undefined)
-          return { events: [], replies: [{ ticket: asked, reply: { limits: this.#states(domain, null) } }] }
+          return {
+            events: [],
+            replies: [{ ticket: asked, reply: { limits: this.#states(domain, null, now) } }],
+          }
         const again: LimiterCommand = { ...command, asked: ticket }
         return { events: [], timers: [{ key: `watch ${ticket}`, delayMs: WATCH_MS, command: again }] }
       }
@@ -166,15 +183,15 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
       }
       case 'delete': {
         const { name } = command
-        const limits = this.#states(domain, name)
+        const limits = this.#states(domain, name, now)
         return {
           events: limits.length === 0 ? [] : [{ kind: 'deleted', domain, name }],
           replies: [{ ticket, reply: { limits } }],
         }
       }
       case 'set': {
-        const { rule } = command
-        const limits = this.#states(domain, rule.name)
+        const { rule, owner } = command
+        const limits = this.#states(domain, rule.name, now)
         if (limits.length === 0 && this.#limitCount >= LIMITS_MAX) return tooMany(ticket)
         const before = this.#domains.get(domain)?.get(rule.name)
         const isConverted = before?.needsConversion(rule) === true
@@ -186,7 +203,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
           ...(before && { atMs: this.#nowMs }),
         }
         return {
-          events: [{ kind: 'rule', domain, name: rule.name, ...stored }],
+          events: [{ kind: 'rule', domain, name: rule.name, owner, ...stored }],
           replies: [{ ticket, reply: { limits } }],
           timers: isConverted ? this.#timersOfUse(domain) : [],
         }
@@ -229,6 +246,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         const { secret, atMs, slotCount } = event
         if (limit !== undefined && (atMs !== undefined || !limit.needsConversion(rule))) {
           limit.change(rule, atMs ?? 0, slotCount)
+          limit.owner = event.owner
           return
         }
         const others = limits ?? new StateMap<string, HeldLimit>()
@@ -236,8 +254,10 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         if (limit === undefined) this.#limitCount++
         else limit.close()
         const tell: Tell = (topic, key, notable, count) =>
-          this.#events.add({ topic, domain, limit: name, key }, notable, count)
-        others.set(name, new HeldLimit(rule, secret, this.#memory, tell, this.#changeCount, slotCount))
+          this.#events.add({ topic, owner: held.owner, domain, limit: name, key }, notable, count)
+        const held = new HeldLimit(rule, secret, this.#memory, tell, this.#changeCount, slotCount)
+        held.owner = event.owner
+        others.set(name, held)
       }
     }
   }
@@ -245,7 +265,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
   *checkpoint(): Generator<LimiterEvent | null, void, undefined> {
     for (const [domain, limits] of this.#domains.entriesOfNow())
       for (const [name, limit] of limits.entriesOfNow()) {
-        const { rule, secret, slotCount } = limit
+        const { rule, secret, slotCount, owner } = limit
         yield {
           kind: 'rule',
           domain,
@@ -253,6 +273,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
           rule: toStoredRule(rule),
           secret,
           ...(slotCount > 0 && { slotCount }),
+          owner,
         }
         // Another limit may take its name meanwhile.
         for (const rows of this.#portions(limit, () => limits.get(name) === limit))
@@ -285,6 +306,12 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
     if (rows.length > 0) yield rows
   }
 
+  *statuses(denialOf: DenialOf): Iterable<DefinitionStatus> {
+    for (const [domain, limits] of this.#domains.entries())
+      for (const [name, { owner, rule }] of limits.entries())
+        yield [`${domain}/${name}`, denialOf(owner, rule, rightsOfRule)]
+  }
+
   *samples(metric: string): Generator<SystemSample, void, undefined> {
     const count = countOf(metric)
     for (const [domain, limits] of this.#domains.entries())
@@ -292,13 +319,18 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         yield { labels: { domain, limit }, value: counts[count] }
   }
 
-  #states(domain: string, name: string | null): readonly LimitState[] {
+  #states(domain: string, name: string | null, now: SystemNow): readonly LimitState[] {
     const limits = this.#domains.get(domain)
     if (limits === undefined) return []
     const one = name === null ? undefined : limits.get(name)
     const all =
       name === null ? [...limits.entries()].map(([, limit]) => limit) : one === undefined ? [] : [one]
-    return all.map(({ rule, counts }) => ({ rule, counts }))
+    return all.map(({ rule, counts, owner }) => ({
+      rule,
+      counts,
+      owner,
+      denial: now.denialOf(owner, rule, rightsOfRule) ?? undefined,
+    }))
   }
 
   /** Answers many checks over several turns, so that nobody else waits for long. */

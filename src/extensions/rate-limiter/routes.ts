@@ -1,5 +1,6 @@
 import { type HttpAnswer, type HttpRequest, type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
 import { changedProblem, conditionOf, shownAnswer, versionedAnswer } from '../../base/http-version.ts'
+import { ownershipFields } from '../../base/owner.ts'
 import { isRefused } from '../../machine/answers.ts'
 import type { RoutePort } from '../../machine/system/system.ts'
 import { checkRoute } from './check-route.ts'
@@ -7,7 +8,7 @@ import type { LocalLimits } from './local/local-limits.ts'
 import type { LimiterCommand, LimiterReply, LimitState } from './machine.ts'
 import { problem, refusalText } from './problem.ts'
 import { DOCS } from './route-docs.ts'
-import { isName, NAME_FORM, readRule } from './rule.ts'
+import { isName, NAME_FORM, readRule, rightsOfRule } from './rule.ts'
 import { versionOf } from './rule-version.ts'
 import { COUNTED_LIMIT, DOMAIN_QUERY, LIMIT, LIMITS, NAME_PARAMETER, RULE, TOP, TOP_QUERY } from './shapes.ts'
 import { watchRoute } from './watch-route.ts'
@@ -88,7 +89,8 @@ const OF_ALL = {
 async function put(port: Port, request: HttpRequest): Promise<HttpAnswer> {
   const rule = readRule(request.parameters['name']!, request.body)
   if (typeof rule === 'string') return problem('bad-request', rule)
-  return answered(port, request, { kind: 'set', rule, ...conditionOf(request) }, (reply) => {
+  const owner = port.authorize(request, rightsOfRule(rule))
+  return answered(port, request, { kind: 'set', rule, owner, ...conditionOf(request) }, (reply) => {
     if ('tooMany' in reply) return problem('too-many-limits', reply.tooMany)
     if ('busy' in reply) return problem('not-ready', `${reply.busy}; try again`)
     return versionedAnswer(statesOf(reply).length === 0 ? 201 : 200, rule, versionOf(rule))
@@ -139,8 +141,8 @@ function statesOf(reply: LimiterReply): readonly LimitState[] {
   return 'limits' in reply ? reply.limits : []
 }
 
-function stateBody({ rule, counts }: LimitState): object {
-  return { ...rule, counts }
+function stateBody({ rule, counts, owner, denial }: LimitState): object {
+  return { ...rule, counts, ...ownershipFields(owner, denial) }
 }
 
 /** A command without the domain, which is in the query of the request. */

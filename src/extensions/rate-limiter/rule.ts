@@ -13,6 +13,7 @@ import {
 } from '../../base/rate/definition.ts'
 import type { KeyedLimit } from '../../base/rate/keyed-limit.ts'
 import type { Meter } from '../../base/rate/meter.ts'
+import type { Right } from '../../base/rights.ts'
 
 /** A limit with a name, and whom it concerns; see docs/guides/rate-limiting.md. */
 export interface Rule extends LimitDefinition {
@@ -171,4 +172,9 @@ export function changeRule(keyed: KeyedLimit, rule: Rule, next: Rule, meter: Met
 export function reservedFrom({ shares }: Rule, size: number, priority: string | null): number {
   if (priority === null || shares === undefined || !Object.hasOwn(shares, priority)) return 0
   return size - Math.floor(size * shares[priority]!)
+}
+
+/** The permissions that the owner of a limit needs. If one is missing, the limit still applies but writes no events. */
+export function rightsOfRule({ events }: Rule): readonly Right[] {
+  return events === undefined ? [] : [{ operation: 'write', type: 'topic', name: events }]
 }

@@ -1,5 +1,5 @@
 import type { JsonSchema } from '../../base/http-route.ts'
-import { exactObject, object } from '../../base/json-shapes.ts'
+import { exactObject, object, ownershipMembers } from '../../base/json-shapes.ts'
 import { ALGORITHMS, AMOUNT_MAX, LENGTH } from '../../base/rate/definition.ts'
 import { HEADER_FORMS } from './check-headers.ts'
 import { ACTIONS } from './limit-check.ts'
@@ -212,7 +212,11 @@ const COUNTS: JsonSchema = {
 
 /** The limit, and what came of its checks. */
 export const COUNTED_LIMIT: JsonSchema = {
-  ...object({ ...RULE_MEMBERS, counts: COUNTS }, ['name', 'limit', 'counts']),
+  ...object({ ...RULE_MEMBERS, counts: COUNTS, ...ownershipMembers('the writing of events') }, [
+    'name',
+    'limit',
+    'counts',
+  ]),
   title: 'LimitWithCounts',
   description: 'The rate limit and its statistics.',
 }

@@ -1,3 +1,4 @@
+import type { Owner } from '../../base/owner.ts'
 import { TIME_FORM, timeOf } from '../../base/time-text.ts'
 import { nextRun } from './cron/next-run.ts'
 import { parseSchedule } from './cron/parse-schedule.ts'
@@ -94,6 +95,7 @@ export interface NamedDefinition {
   readonly id: string
   readonly definition: Definition
   readonly endMs: number | null
+  readonly owner?: Owner | undefined
 }
 
 /** The most bytes of a definition as JSON. */

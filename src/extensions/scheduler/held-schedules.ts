@@ -130,6 +130,10 @@ export class HeldSchedules {
     return this.#names.from(first)
   }
 
+  *all(): Iterable<HeldSchedule> {
+    for (const [, { schedule }] of this.#entries.entries()) yield schedule
+  }
+
   get(id: string): HeldSchedule | undefined {
     return this.#entries.get(id)?.schedule
   }

@@ -350,7 +350,7 @@ it('schedules are the same wherever their log begins anew', () => {
   rig.pass(MINUTE)
   const look = (machine: SchedulerMachine) => {
     const page = { prefix: '', after: '', limit: 10 }
-    const now = { wallMs: rig.wallMs, routeOf: () => 'no-topic' }
+    const now = { wallMs: rig.wallMs, routeOf: () => 'no-topic', denialOf: () => null }
     const runs = { kind: 'runs', schedule: null, state: null, after: '', limit: 100 } as const
     return [machine.answer({ kind: 'list', page }, now as never), machine.answer(runs, now as never)]
   }

@@ -1,7 +1,9 @@
+import { isSameOwner } from '../../base/owner.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { versionFault } from '../../base/version-condition.ts'
 import type { Agenda } from '../../machine/moments/agenda.ts'
 import { ClockWatch } from '../../machine/moments/clock-watch.ts'
+import type { DefinitionStatus, DenialOf } from '../../machine/system/service-access.ts'
 import type { Effect, SystemDecision, SystemMachine, SystemNow } from '../../machine/system/system-machine.ts'
 import type { SystemSample } from '../../machine/system/system-metric.ts'
 import { Backlog, type Settlement } from './backlog.ts'
@@ -24,7 +26,7 @@ import {
 import { Moments } from './moments.ts'
 import { nextNewRun, withRun } from './ran-times.ts'
 import { type FiredRun, isActive, type Run, RunBook, type RunEvent, scheduleOf } from './run-book.ts'
-import { effectOf, hindranceOf, stateOf } from './run-effect.ts'
+import { denialOfSchedule, effectOf, hindranceOf, stateOf } from './run-effect.ts'
 import { RunHistory } from './run-history.ts'
 import { runPage } from './run-page.ts'
 import { rememberingTimeText, runIdOf, runRecord, timeText } from './run-record.ts'
@@ -97,6 +99,9 @@ export class SchedulerMachine
       if (fault !== null) return answer(ticket, { kind: 'changed', fault })
     }
     if (known === undefined) return answer(ticket, { kind: 'unknown' })
+    const startsRuns = command.kind === 'trigger' || command.kind === 'backfill'
+    const denial = startsRuns ? denialOfSchedule(known, now.denialOf) : null
+    if (denial !== null) return answer(ticket, { kind: 'refused', problem: 'denied', detail: denial })
     switch (command.kind) {
       case 'delete': {
         const dependent = this.#held.dependents.next(known.id, '')
@@ -275,13 +280,15 @@ export class SchedulerMachine
     return withProgress(begun, held, { ...this.#counted(held.progress, begun), backfill: left })
   }
 
-  /** Has a run begin. null: it is left out, since others are not over. A text: there is nothing to write to. */
+  /** Has a run begin. null: it is left out, since others are not over. A text: why it has to wait. */
   #begin(
     held: HeldSchedule,
     run: FiredRun,
     now: SystemNow,
     overlap?: OverlapPolicy,
   ): Decision | string | null {
+    const denial = denialOfSchedule(held, now.denialOf)
+    if (denial !== null) return denial
     const { target } = held.definition
     if (isWorked(target)) {
       const hindrance = target.topic === undefined ? null : hindranceOf(held, now)
@@ -289,7 +296,7 @@ export class SchedulerMachine
       const decision = this.#desk.begin(held, run, now, overlap)
       return decision === null ? null : this.#worked(decision)
     }
-    const effect = effectOf(target, runRecord(target, held.id, run, {}, this.#textOf), now)
+    const effect = effectOf(held, runRecord(target, held.id, run, {}, this.#textOf), now)
     if (typeof effect === 'string') return effect
     const ran = { kind: 'ran', schedule: held.id, run: { ...run, state: 'completed' } } as const
     return { events: [this.#toBeTold(ran)], effects: [effect] }
@@ -348,6 +355,10 @@ export class SchedulerMachine
     return this.#history.topicGone(topicId)
   }
 
+  *statuses(denialOf: DenialOf): Iterable<DefinitionStatus> {
+    for (const held of this.#held.all()) yield [held.id, denialOfSchedule(held, denialOf)]
+  }
+
   *samples(metric: string): Generator<SystemSample, void, undefined> {
     const { latenessMs, ...others } = this.#counts
     const counts: SchedulerCounts = { ...others, held: this.#held.count, lateness: latenessMs / 1_000 }
@@ -366,7 +377,8 @@ export class SchedulerMachine
       const known = this.#held.get(named.id)
       const fault = condition === undefined ? null : versionFault(condition, known?.version ?? null)
       if (fault !== null) return answer(ticket, { kind: 'changed', fault })
-      const hindrance = hindranceOf(named, now)
+      // The route has authorized the owner. If this broker's ACLs lag behind, the schedule starts paused.
+      const hindrance = denialOfSchedule(named, now.denialOf) === null ? hindranceOf(named, now) : null
       if (hindrance !== null)
         return answer(ticket, {
           kind: 'refused',
@@ -401,7 +413,8 @@ export class SchedulerMachine
       const begun = { ...NEW_PROGRESS, sinceMs: wallMs }
       return { ...named, version: now.uniqueId(), progress: this.#behind(named, begun, wallMs) }
     }
-    if (JSON.stringify(known.definition) === JSON.stringify(named.definition)) return known
+    if (JSON.stringify(known.definition) === JSON.stringify(named.definition))
+      return isSameOwner(known.owner, named.owner) ? known : { ...known, owner: named.owner }
     const [before, after] = [known, named].map((one) => JSON.stringify(one.definition.depends_on))
     const progress = before === after ? known.progress : { ...known.progress, joins: [] }
     const changed = { ...named, version: now.uniqueId(), progress }

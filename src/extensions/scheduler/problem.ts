@@ -13,6 +13,7 @@ export const problem = problemsOf({
   'bad-request': { status: 400, title: 'Invalid request' },
   'not-found': { status: 404, title: 'Schedule not found' },
   'invalid-target': { status: 409, title: 'Cannot write to the target (topic or webhook) of the schedule' },
+  'owner-denied': { status: 409, title: 'The schedule is paused because its owner lacks a permission' },
   'already-running': { status: 409, title: 'A run or backfill of the schedule is already in progress' },
   'run-lost': { status: 409, title: 'The lease on the schedule run was lost' },
   'too-many-workers': { status: 503, title: 'Too many workers are waiting for schedule runs' },

@@ -1,20 +1,21 @@
+import { autoCreatedTopicRights } from '../../base/owner.ts'
 import type { Right } from '../../base/rights.ts'
 import { dependenciesOf } from './dag/dependencies.ts'
 import type { Definition, Target } from './definition.ts'
 
-/** The rights that it takes to make a schedule, or to change it. */
-export function rightsToPut(given: Definition & { readonly id?: string }): readonly Right[] {
-  return [{ operation: 'alter', type: 'schedule', name: given.id ?? '' }, ...rightsOfRuns(given)]
+/** The permission to create or replace one schedule of a bulk request. The route checks `rightsOfRuns` itself. */
+export function rightToPut({ id = '' }: { readonly id?: string }): Right {
+  return { operation: 'alter', type: 'schedule', name: id }
 }
 
-/** The rights on what runs write to, set going and wait for: a schedule does it for whoever has defined it. */
+/** The rights on what runs write to, set going and wait for: the schedule's owner needs them for every run. */
 export function rightsOfRuns({ target, ...definition }: Definition): readonly Right[] {
   const { topic, webhook, worker } = target
   const { dead_letter: letters, depends_on: dependencies } = definition
-  const written = [topic, letters].filter((name) => name !== undefined)
   const awaited = dependencies === undefined ? [] : dependenciesOf(dependencies)
   return [
-    ...written.map((name): Right => ({ operation: 'write', type: 'topic', name })),
+    ...(topic === undefined ? [] : [{ operation: 'write', type: 'topic', name: topic } as const]),
+    ...(letters === undefined ? [] : autoCreatedTopicRights(letters)),
     ...(webhook === undefined ? [] : [{ operation: 'write', type: 'webhook', name: webhook } as const]),
     ...(worker === undefined ? [] : [rightOfWorker(worker)]),
     ...awaited.map(({ id }): Right => ({ operation: 'describe', type: 'schedule', name: id })),

@@ -7,6 +7,7 @@ import {
 } from '../../base/http-route.ts'
 import { changedProblem, conditionOf, shownAnswer, versionedAnswer } from '../../base/http-version.ts'
 import { pageQuery } from '../../base/json-shapes.ts'
+import { ownershipFields } from '../../base/owner.ts'
 import { isRefused } from '../../machine/answers.ts'
 import { allowedPage } from '../../machine/system/allowed-page.ts'
 import { dueTime } from './cron/next-run.ts'
@@ -15,7 +16,7 @@ import { Zones } from './cron/zones.ts'
 import { type Definition, type NamedDefinition, nextRuns, readDefinition, timetableOf } from './definition.ts'
 import { problem, refusedProblem } from './problem.ts'
 import { isIn } from './ran-times.ts'
-import { rightsOfRuns, rightsToPut } from './rights.ts'
+import { rightToPut } from './rights.ts'
 import { DOCS } from './route-docs.ts'
 import { runIdOf, timeText } from './run-record.ts'
 import type { SchedulerCommand, SchedulerReply, ScheduleState } from './schedule-command.ts'
@@ -73,7 +74,7 @@ export function schedulerRoutes(schedules: Schedules): readonly HttpRoute[] {
       method: 'POST',
       ...OF_ALL,
       needs: 'admission',
-      needsToo: ({ body }) => (body as GivenSchedules).schedules.flatMap(rightsToPut),
+      needsToo: ({ body }) => (body as GivenSchedules).schedules.map(rightToPut),
       operation: 'putSchedules',
       ...DOCS.putSchedules,
       body: DEFINED_ALL,
@@ -92,7 +93,6 @@ export function schedulerRoutes(schedules: Schedules): readonly HttpRoute[] {
     {
       method: 'PUT',
       ...OF_ONE,
-      needsToo: ({ body }) => rightsOfRuns(body as GivenSchedule),
       operation: 'putSchedule',
       ...DOCS.putSchedule,
       body: DEFINED,
@@ -189,7 +189,8 @@ async function put(schedules: Schedules, request: HttpRequest): Promise<HttpAnsw
   const id = idOf(request)
   const named = read([{ ...(request.body as GivenSchedule), id }])
   if (typeof named === 'string') return problem('bad-request', named)
-  const reply = await schedules.submit({ kind: 'put', schedules: named, ...conditionOf(request) }, request)
+  const owned = named.map((one) => schedules.ownedBy(request, one))
+  const reply = await schedules.submit({ kind: 'put', schedules: owned, ...conditionOf(request) }, request)
   if (isRefused(reply)) return refusedProblem(reply)
   if (reply.kind !== 'put') return fault(reply, id)
   const state = reply.states[0]!
@@ -200,7 +201,8 @@ async function putAll(schedules: Schedules, request: HttpRequest): Promise<HttpA
   const { schedules: given } = request.body as GivenSchedules
   const named = read(given)
   if (typeof named === 'string') return problem('bad-request', named)
-  const reply = await schedules.submit({ kind: 'put', schedules: named }, request)
+  const owned = named.map((one) => schedules.ownedBy(request, one))
+  const reply = await schedules.submit({ kind: 'put', schedules: owned }, request)
   if (isRefused(reply)) return refusedProblem(reply)
   return reply.kind === 'put'
     ? jsonAnswer(200, { schedules: reply.states.map(bodyOf) })
@@ -253,6 +255,7 @@ async function preview(schedules: Schedules, request: HttpRequest): Promise<Http
 /** Public problem types by rejection reason. The reasons are stored with idempotent responses, so they keep their names. */
 const PROBLEM_TYPES = {
   'no-target': 'invalid-target',
+  denied: 'owner-denied',
   'under-way': 'already-running',
   'wrong-dependencies': 'dependency-conflict',
   'too-many-schedules': 'too-many-schedules',
@@ -266,14 +269,14 @@ export function fault(reply: SchedulerReply, id: string): HttpAnswer {
 }
 
 /** A schedule as it is shown over HTTP. */
-function bodyOf({ schedule, waitsFor }: ScheduleState): object {
+function bodyOf({ schedule, waitsFor, isDenied }: ScheduleState): object {
   const { isPaused, nextMs, dueMs, lastMs, runs, missed, backfill } = schedule.progress
   const textOf = (ms: number | null) => (ms === null ? null : timeText(ms))
   return {
     id: schedule.id,
     ...schedule.definition,
     state: {
-      paused: isPaused,
+      paused: isPaused || isDenied === true,
       next: textOf(nextMs),
       due: textOf(dueMs),
       last: textOf(lastMs),
@@ -281,6 +284,7 @@ function bodyOf({ schedule, waitsFor }: ScheduleState): object {
       missed,
       blocked_reason: waitsFor,
       backfill: textOf(backfill?.nextMs ?? null),
+      ...ownershipFields(schedule.owner),
     },
   }
 }

@@ -1,10 +1,13 @@
+import type { Owner } from '../../base/owner.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { partitionOfKey } from '../../machine/partition-of-key.ts'
+import { type DenialOf, SERVICE } from '../../machine/system/service-access.ts'
 import type { Effect, EffectRecord, PartitionId, SystemNow } from '../../machine/system/system-machine.ts'
 import { RUNS_TOPIC } from '../../protocol/runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../protocol/webhook-calls.ts'
-import type { Definition, NamedDefinition, Target } from './definition.ts'
+import type { NamedDefinition } from './definition.ts'
 import type { HeldSchedule } from './held-schedules.ts'
+import { rightsOfRuns } from './rights.ts'
 import type { WorkedRun } from './run-book.ts'
 import { deadLetter, runRecord } from './run-record.ts'
 import type { ScheduleState } from './schedule-command.ts'
@@ -16,51 +19,69 @@ const CALLS_TO_COME = { topicId: 'millrace-calls-1' as Uuid, partition: 0 }
 /** Topics that can't be made hold up only few others. */
 const ROWS = 1_000
 
+/** Returns why a schedule may not run, or null if its owner has all permissions that it needs. */
+export function denialOfSchedule({ owner, definition }: NamedDefinition, denialOf: DenialOf): string | null {
+  return denialOf(owner, definition, rightsOfRuns)
+}
+
 /** The effect of a record, or why there can be none. */
-export function effectTo(topic: string, record: EffectRecord, now: SystemNow): Effect | string {
+export function effectTo(
+  topic: string,
+  record: EffectRecord,
+  owner: Owner | undefined,
+  now: SystemNow,
+): Effect | string {
   if (topic === RUNS_TOPIC || topic === WEBHOOK_CALLS_TOPIC)
     return `target topic ${topic} is internal, so only brokers can write to it`
-  const route: PartitionId | string = now.routeOf(topic, record)
+  const route: PartitionId | string = now.routeOf(topic, record, owner)
   if (typeof route === 'object') return { target: route, records: [record] }
+  if (route === 'denied') return `the schedule's owner may not write to topic ${topic}`
   return route === 'no-topic'
     ? `target topic ${topic} does not exist`
     : `target topic ${topic} requires a record key`
 }
 
 /** The effect of a run that is over with its record, or why there can be none. */
-export function effectOf({ topic }: Target, record: EffectRecord, now: SystemNow): Effect | string {
-  if (topic !== undefined) return effectTo(topic, record, now)
-  const route = now.routeOf(WEBHOOK_CALLS_TOPIC, record)
+export function effectOf(
+  { definition, owner }: NamedDefinition,
+  record: EffectRecord,
+  now: SystemNow,
+): Effect | string {
+  const { topic } = definition.target
+  if (topic !== undefined) return effectTo(topic, record, owner, now)
+  const route = now.routeOf(WEBHOOK_CALLS_TOPIC, record, SERVICE)
   return { target: typeof route === 'object' ? route : CALLS_TO_COME, records: [record] }
 }
 
 /** The reason why runs could not write what they have to; null: they can. */
-export function hindranceOf({ id, definition }: NamedDefinition, now: SystemNow): string | null {
+export function hindranceOf({ id, definition, owner }: NamedDefinition, now: SystemNow): string | null {
   const { target, dead_letter: deadLetters } = definition
   const record = runRecord(target, id, { id: '', forMs: 0, firedMs: 0 })
-  const effect = target.topic === undefined ? null : effectTo(target.topic, record, now)
+  const effect = target.topic === undefined ? null : effectTo(target.topic, record, owner, now)
   if (typeof effect === 'string') return effect
   // Dead letters have keys.
   const letter =
-    deadLetters === undefined ? null : effectTo(deadLetters, { ...record, key: Buffer.from(id) }, now)
+    deadLetters === undefined ? null : effectTo(deadLetters, { ...record, key: Buffer.from(id) }, owner, now)
   return typeof letter === 'string' ? letter : null
 }
 
-/** The record that tells of a run which has failed for good; null: nobody wants it. Its topic is made if it is not there any more. */
+/** The record that tells of a run which has failed for good; null: nobody wants it. It waits if its topic is missing or denied. */
 export function letterOf(
-  { dead_letter: topic, target }: Definition,
+  { definition: { dead_letter: topic, target }, owner }: NamedDefinition,
   run: WorkedRun,
   now: SystemNow,
 ): Effect | null {
   if (topic === undefined) return null
   const letter = deadLetter(target, run)
-  const route = now.routeOf(topic, letter)
+  const route = now.routeOf(topic, letter, owner)
   const toCome = { topicId: LETTERS_TO_COME, partition: partitionOfKey(topic, ROWS) }
   return { target: typeof route === 'object' ? route : toCome, records: [letter] }
 }
 
 /** A schedule as it is now, and why it waits if it does. */
 export function stateOf(schedule: HeldSchedule, now: SystemNow): ScheduleState {
+  const denial = denialOfSchedule(schedule, now.denialOf)
+  if (denial !== null) return { schedule, waitsFor: denial, isDenied: true }
   const { dueMs, owed } = schedule.progress
   const isDue = (dueMs !== null && dueMs <= now.wallMs) || !!owed?.length
   return { schedule, waitsFor: isDue ? hindranceOf(schedule, now) : null }

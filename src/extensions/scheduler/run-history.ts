@@ -1,4 +1,5 @@
 import type { Uuid } from '../../base/uuid.ts'
+import { SERVICE } from '../../machine/system/service-access.ts'
 import type { EffectRecord, SystemNow } from '../../machine/system/system-machine.ts'
 import { RUNS_TOPIC } from '../../protocol/runs-topic.ts'
 import type { Decision } from './decision.ts'
@@ -50,7 +51,7 @@ export class RunHistory {
   tellingOf(runs: readonly ScheduledRun[], decision: Decision, now: SystemNow): Decision {
     if (runs.length === 0) return decision
     const records = runs.map((run) => recordOf(run, this.#textOf))
-    const route = this.#isWaiting ? 'no-topic' : now.routeOf(RUNS_TOPIC, records[0]!)
+    const route = this.#isWaiting ? 'no-topic' : now.routeOf(RUNS_TOPIC, records[0]!, SERVICE)
     const isThere = typeof route === 'object'
     const { events, effects = [] } = decision
     return {

@@ -49,6 +49,8 @@ export interface ScheduleState {
   readonly schedule: HeldSchedule
   /** The reason why a run that is due waits; null: none does. */
   readonly waitsFor: string | null
+  /** Set if the schedule is paused because its owner lacks a permission. */
+  readonly isDenied?: true
 }
 
 /** A run, and the schedule that it is one of. */
@@ -64,7 +66,7 @@ export type SchedulerReply =
   /** To `put`, `trigger` and `backfill`: a run could write nothing. To `put`: there is no room. To `backfill`: there is one already. To `put` and `delete`: others depend on it. */
   | {
       readonly kind: 'refused'
-      readonly problem: 'no-target' | 'too-many-schedules' | 'under-way' | 'wrong-dependencies'
+      readonly problem: 'no-target' | 'denied' | 'too-many-schedules' | 'under-way' | 'wrong-dependencies'
       readonly detail: string
     }
   /** To `put` and `delete`: their condition does not hold. */

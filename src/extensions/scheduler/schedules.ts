@@ -2,6 +2,8 @@ import type { Environment } from '../../base/environment.ts'
 import type { HttpRequest } from '../../base/http-route.ts'
 import type { Refused } from '../../machine/answers.ts'
 import type { RoutePort } from '../../machine/system/system.ts'
+import type { NamedDefinition } from './definition.ts'
+import { rightsOfRuns } from './rights.ts'
 import type { SchedulerCommand, SchedulerQuery, SchedulerReply } from './schedule-command.ts'
 
 /** One machine has all schedules: they may depend on each other. */
@@ -20,6 +22,12 @@ export class Schedules {
 
   constructor(port: RoutePort<SchedulerCommand, SchedulerReply, SchedulerQuery>) {
     this.#port = port
+  }
+
+  /** Makes the client the owner of a schedule. See `SystemPort.authorize`. */
+  ownedBy(request: HttpRequest, named: NamedDefinition): NamedDefinition {
+    const owner = this.#port.authorize(request, rightsOfRuns(named.definition))
+    return owner === undefined ? named : { ...named, owner }
   }
 
   async submit(command: SchedulerCommand, request: HttpRequest | null): Promise<SchedulerReply | Refused> {

@@ -1,5 +1,5 @@
 import type { JsonSchema } from '../../base/http-route.ts'
-import { CURSOR, exactObject, NEXT_PAGE, pageLimit } from '../../base/json-shapes.ts'
+import { CURSOR, exactObject, NEXT_PAGE, OWNER, pageLimit, withOptional } from '../../base/json-shapes.ts'
 import { DST_MODES } from './cron/schedule.ts'
 import { OUTCOMES } from './dag/dependencies.ts'
 import { MISFIRE_POLICIES, OVERLAP_POLICIES } from './definition.ts'
@@ -228,37 +228,43 @@ const DEFINITION = {
 
 /** How far a schedule has come. */
 const STATE: JsonSchema = {
-  ...exactObject({
-    paused: { type: 'boolean' },
-    next: {
-      ...TIME_OR_NONE,
-      description: "The scheduled time of the schedule's next run, or null if there is none.",
+  ...withOptional(
+    { owner: OWNER },
+    {
+      paused: {
+        type: 'boolean',
+        description: 'Whether a user has paused the schedule, or its owner lacks a permission.',
+      },
+      next: {
+        ...TIME_OR_NONE,
+        description: "The scheduled time of the schedule's next run, or null if there is none.",
+      },
+      due: {
+        ...TIME_OR_NONE,
+        description: "When the schedule's next run will fire: its scheduled time (`next`) plus jitter.",
+      },
+      last: {
+        ...TIME_OR_NONE,
+        description: "The scheduled time of the schedule's most recent run, or null if there was none.",
+      },
+      runs: { ...COUNT, description: 'The number of times the schedule has run so far.' },
+      missed: {
+        ...COUNT,
+        description:
+          'The number of schedule runs skipped because they were late (misfire policy) or the previous run was unfinished (overlap policy).',
+      },
+      backfill: {
+        ...TIME_OR_NONE,
+        description:
+          "The next scheduled time that the schedule's current backfill (a run for each time in a past range) will run, or null if no backfill is in progress.",
+      },
+      blocked_reason: {
+        ...TIME_OR_NONE,
+        description:
+          'Why a due schedule run cannot fire, such as a deleted target topic or a permission that the owner has lost. Null if the schedule is not blocked.',
+      },
     },
-    due: {
-      ...TIME_OR_NONE,
-      description: "When the schedule's next run will fire: its scheduled time (`next`) plus jitter.",
-    },
-    last: {
-      ...TIME_OR_NONE,
-      description: "The scheduled time of the schedule's most recent run, or null if there was none.",
-    },
-    runs: { ...COUNT, description: 'The number of times the schedule has run so far.' },
-    missed: {
-      ...COUNT,
-      description:
-        'The number of schedule runs skipped because they were late (misfire policy) or the previous run was unfinished (overlap policy).',
-    },
-    backfill: {
-      ...TIME_OR_NONE,
-      description:
-        "The next scheduled time that the schedule's current backfill (a run for each time in a past range) will run, or null if no backfill is in progress.",
-    },
-    blocked_reason: {
-      ...TIME_OR_NONE,
-      description:
-        'Why a due schedule run cannot fire, such as a deleted target topic. Null if the schedule is not blocked.',
-    },
-  }),
+  ),
   title: 'ScheduleState',
   description: 'The current state of a schedule and its run counts.',
 }

@@ -1,3 +1,4 @@
+import { type Actor, SERVICE } from '../../machine/system/service-access.ts'
 import type { Effect, EffectRecord, SystemNow } from '../../machine/system/system-machine.ts'
 import { RUNS_TOPIC } from '../../protocol/runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../protocol/webhook-calls.ts'
@@ -18,15 +19,18 @@ interface Known {
 /** The decision about a record whose topic was deleted before it was there. There may be another one of its name by now. */
 export function undelivered({ records }: Effect, known: Known, now: SystemNow): Decision {
   const record = records[0]!
-  if (isOfHistory(record)) return toBeMade(RUNS_TOPIC, record, now)
-  if (isCall(record)) return toBeMade(WEBHOOK_CALLS_TOPIC, record, now)
+  if (isOfHistory(record)) return toBeMade(RUNS_TOPIC, record, SERVICE, now)
+  if (isCall(record)) return toBeMade(WEBHOOK_CALLS_TOPIC, record, SERVICE, now)
   const { run, token } = runOfRecord(record)
   const schedule = scheduleOf(run.id)
   const held = known.held.get(schedule)
   const { target, dead_letter: deadLetters } = held?.definition ?? { target: {} }
-  if (isDeadLetter(record)) return deadLetters === undefined ? NOTHING : toBeMade(deadLetters, record, now)
+  if (isDeadLetter(record))
+    return deadLetters === undefined ? NOTHING : toBeMade(deadLetters, record, held?.owner, now)
   const effect =
-    target.topic === undefined ? 'the target topic was deleted' : effectTo(target.topic, record, now)
+    target.topic === undefined
+      ? 'the target topic was deleted'
+      : effectTo(target.topic, record, held?.owner, now)
   if (typeof effect === 'object') return { events: [], effects: [effect] }
   const error = `failed to write the schedule run's record: ${effect}`
   if (token !== null) {
@@ -43,7 +47,7 @@ export function undelivered({ records }: Effect, known: Known, now: SystemNow): 
   // Schedules that depend on it have heard of its end.
   const failed: WorkedRun = { ...known.book.get(run.id), ...run, state: 'failed', work }
   if (held === undefined) return known.history.tellingOf([{ schedule, run: failed }], NOTHING, now)
-  const letter = letterOf(held.definition, failed, now)
+  const letter = letterOf(held, failed, now)
   const decision: Decision = {
     events: [{ kind: 'ran', schedule, run: failed }],
     effects: letter === null ? [] : [letter],
@@ -52,9 +56,9 @@ export function undelivered({ records }: Effect, known: Known, now: SystemNow): 
 }
 
 /** Has a record go to a topic, which is made if it is not there. */
-function toBeMade(topic: string, record: EffectRecord, now: SystemNow): Decision {
-  const target = now.routeOf(topic, record)
+function toBeMade(topic: string, record: EffectRecord, actor: Actor, now: SystemNow): Decision {
+  const target = now.routeOf(topic, record, actor)
   return typeof target === 'object'
     ? { events: [], effects: [{ target, records: [record] }] }
-    : { events: [], missingTopic: topic }
+    : { events: [], missingTopic: { name: topic, actor } }
 }

@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { SERVICE } from '../../machine/system/service-access.ts'
 import type { SourceTopics } from '../../machine/system/source-topics.ts'
 import type { PartitionId } from '../../machine/system/system-machine.ts'
 import type { DecodedRecord } from '../../protocol/records.ts'
@@ -93,7 +94,7 @@ export class AttemptLog {
   ): Promise<DecodedRecord[] | null> {
     const found: DecodedRecord[] = []
     for (let at = from; at < until; ) {
-      const page = await this.#topics.read(source, at)
+      const page = await this.#topics.read(source, at, () => [SERVICE])
       if (page === null) return null
       for (const record of page.records)
         if (record.offset < until && record.key?.equals(key) === true) found.push(record)

@@ -3,7 +3,7 @@ import { TIME_FORM, timeOf } from '../../base/time-text.ts'
 import { isRefused } from '../../machine/answers.ts'
 import { AttemptLog, type ToldEvent } from './attempt-log.ts'
 import { ATTEMPTS, ATTEMPTS_QUERY, REPLAY, REPLAYED, TRIAL, TRIED } from './delivery-shapes.ts'
-import { faultIn, malformed, notReady, problemAnswer, shownIn } from './problem.ts'
+import { faultIn, malformed, notReady, permittedIn, problemAnswer, shownIn } from './problem.ts'
 import { isByAttempts, type ReplayRequest, replaysOf } from './replays.ts'
 import { DOCS } from './route-docs.ts'
 import { idOf, OF_ONE } from './routes.ts'
@@ -60,7 +60,7 @@ export function deliveryRoutes(webhooks: Webhooks): readonly HttpRoute[] {
 
 async function test(webhooks: Webhooks, request: HttpRequest): Promise<HttpAnswer> {
   const { environment, sender } = webhooks.port
-  const reply = shownIn(await webhooks.show(idOf(request)))
+  const reply = permittedIn(await webhooks.show(idOf(request)))
   if ('fault' in reply) return problemAnswer(reply)
   if (environment === null || sender === null) return problemAnswer(notReady())
   const tried = await tryWebhook(reply.state.webhook, request.body as TrialRequest, { environment, sender })
@@ -70,7 +70,7 @@ async function test(webhooks: Webhooks, request: HttpRequest): Promise<HttpAnswe
 async function replay(webhooks: Webhooks, request: HttpRequest): Promise<HttpAnswer> {
   const { environment, sourceTopics } = webhooks.port
   const id = idOf(request)
-  const known = shownIn(await webhooks.show(id))
+  const known = permittedIn(await webhooks.show(id))
   if ('fault' in known) return problemAnswer(known)
   if (environment === null || sourceTopics === null) return problemAnswer(notReady())
   const log = new AttemptLog(sourceTopics, environment)

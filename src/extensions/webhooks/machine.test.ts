@@ -62,7 +62,7 @@ class Life {
 
   /** A webhook as it is shown. */
   state(id: string) {
-    const reply = this.machine.answer({ kind: 'show', id })
+    const reply = this.machine.answer({ kind: 'show', id }, systemNow())
     if (reply.kind !== 'webhook') throw new Error(`there is no ${id}`)
     return reply.state
   }
@@ -274,7 +274,7 @@ function look(machine: WebhookMachine) {
   const cursorsOf = (of: string) =>
     [...(machine.book.get(of)?.cursors ?? [])].map(([name, cursor]) => ({ name, ...cursor }))
   return {
-    webhooks: IDS.map((of) => machine.answer({ kind: 'show', id: of })).map((reply) =>
+    webhooks: IDS.map((of) => machine.answer({ kind: 'show', id: of }, systemNow())).map((reply) =>
       reply.kind === 'webhook' ? { ...reply.state, positions: [] } : reply,
     ),
     cursors: IDS.map((of) => cursorsOf(of).sort((one, other) => (one.name < other.name ? -1 : 1))),

@@ -1,6 +1,8 @@
 import { FirstNames } from '../../base/first-names.ts'
+import { isSameOwner } from '../../base/owner.ts'
 import { versionFault } from '../../base/version-condition.ts'
 import { partitionKey } from '../../machine/system/outbox.ts'
+import { type DefinitionStatus, type DenialOf, SERVICE } from '../../machine/system/service-access.ts'
 import type {
   Effect,
   EffectRecord,
@@ -14,6 +16,8 @@ import { WEBHOOK_ATTEMPTS_TOPIC } from '../../protocol/webhook-attempts-topic.ts
 import { disabledRecord } from './attempt-record.ts'
 import type { Move } from './cursor.ts'
 import { letterTopic, originOfLetter } from './dead-letter-topic.ts'
+import { topicsOf } from './definition.ts'
+import { denialOfWebhook } from './rights.ts'
 import { bytesOf, CURSOR_BYTES, type HeldWebhook, WebhookBook } from './webhook-book.ts'
 import type {
   KeptSecret,
@@ -56,6 +60,11 @@ export class WebhookMachine
 
   decide(command: WebhookCommand, ticket: number, now: SystemNow): Decision {
     if (command.kind === 'progress') return this.#note(command, ticket, now)
+    const { replies = [], ...decision } = this.#decide(command, ticket, now)
+    return { ...decision, replies: replies.map((one) => ({ ...one, reply: withDenials(one.reply, now) })) }
+  }
+
+  #decide(command: Exclude<WebhookCommand, Progress>, ticket: number, now: SystemNow): Decision {
     const held = this.book.get(command.id)
     if ('condition' in command && command.condition !== undefined) {
       const fault = versionFault(command.condition, held?.webhook.version ?? null)
@@ -101,7 +110,15 @@ export class WebhookMachine
     return this.book.checkpoint()
   }
 
-  answer(query: WebhookQuery): WebhookReply {
+  answer(query: WebhookQuery, now: SystemNow): WebhookReply {
+    return withDenials(this.#answer(query), now)
+  }
+
+  *statuses(denialOf: DenialOf): Iterable<DefinitionStatus> {
+    for (const [id, { webhook }] of this.book.entries()) yield [id, denialOfWebhook(webhook, denialOf)]
+  }
+
+  #answer(query: WebhookQuery): WebhookReply {
     if (query.kind === 'show') {
       const held = this.book.get(query.id)
       return held === undefined ? { kind: 'unknown' } : { kind: 'webhook', state: this.#stateOf(held) }
@@ -133,13 +150,18 @@ export class WebhookMachine
     const origin = originOfLetter(record)
     const held = origin === null ? undefined : this.book.get(origin.id)
     if (origin === null || held === undefined) return { events: [] }
-    const topic = letterTopic(held.webhook.definition, origin.topic)
-    const effect = effectOf({ topic, record, origin: target }, now)
-    return effect === null ? { events: [], missingTopic: topic } : { events: [], effects: [effect] }
+    const { definition, owner } = held.webhook
+    // The webhook may have a new owner, who is authorized only for its current topics.
+    if (!topicsOf(definition).includes(origin.topic)) return { events: [] }
+    const topic = letterTopic(definition, origin.topic)
+    const effect = effectOf({ topic, record, origin: target, owner }, now)
+    return effect === null
+      ? { events: [], missingTopic: { name: topic, actor: owner } }
+      : { events: [], effects: [effect] }
   }
 
   #put(
-    { id, definition, secret, spareSecret, starts }: Put,
+    { id, definition, owner, secret, spareSecret, starts }: Put,
     held: HeldWebhook | undefined,
     ticket: number,
     now: SystemNow,
@@ -164,6 +186,7 @@ export class WebhookMachine
         instance: now.uniqueId(),
         version,
         definition,
+        owner,
         secrets,
         halt: null,
         failingSinceMs: null,
@@ -174,8 +197,12 @@ export class WebhookMachine
       })
     }
     const isSame = isKept && JSON.stringify(definition) === JSON.stringify(held.webhook.definition)
-    if (isSame) return this.#changed(held.webhook, ticket, moves)
-    return this.#change(held.webhook, { definition, secrets }, ticket, moves, shown)
+    if (isSame) {
+      const isTakeover = !isSameOwner(held.webhook.owner, owner)
+      const takeover: WebhookEvent[] = isTakeover ? [{ kind: 'changed', id, change: { owner } }] : []
+      return this.#changed({ ...held.webhook, owner }, ticket, [...moves, ...takeover])
+    }
+    return this.#change(held.webhook, { definition, owner, secrets }, ticket, moves, shown)
   }
 
   #change(
@@ -256,6 +283,16 @@ function answer(ticket: number, reply: WebhookReply): Decision {
   return { events: [], replies: [{ ticket, reply }] }
 }
 
+/** Adds to each webhook of a reply why it is paused, if its owner lacks a permission. */
+function withDenials(reply: WebhookReply, { denialOf }: SystemNow): WebhookReply {
+  const withDenial = (state: WebhookState): WebhookState => {
+    const denial = denialOfWebhook(state.webhook, denialOf)
+    return denial === null ? state : { ...state, denial }
+  }
+  if (reply.kind === 'webhook') return { ...reply, state: withDenial(reply.state) }
+  return reply.kind === 'webhooks' ? { ...reply, states: reply.states.map(withDenial) } : reply
+}
+
 /** The effects of records for the topic of attempts and for those of dead letters, and the topics that are not there. */
 function effectsOf(
   told: readonly EffectRecord[],
@@ -269,19 +306,19 @@ function effectsOf(
     if (effect === null) missing.add(letter.topic)
     else effects.push(effect)
   }
-  const target = told.length === 0 ? null : now.routeOf(WEBHOOK_ATTEMPTS_TOPIC, told[0]!)
+  const target = told.length === 0 ? null : now.routeOf(WEBHOOK_ATTEMPTS_TOPIC, told[0]!, SERVICE)
   if (typeof target === 'string') missing.add(WEBHOOK_ATTEMPTS_TOPIC)
   else if (target !== null) effects.push({ target, records: told })
   return { effects, missing }
 }
 
-/** The effect of a record for another topic; null: there is none of that name. */
-function effectOf({ topic, record, origin }: Letter, now: SystemNow): Effect | null {
-  const target = now.routeOf(topic, record, origin)
-  if (target === 'no-topic') return null
+/** The effect of a record for another topic; null: the topic is missing, or the owner may not write to it. */
+function effectOf({ topic, record, origin, owner }: Letter, now: SystemNow): Effect | null {
+  const target = now.routeOf(topic, record, owner, origin)
+  if (target === 'no-topic' || target === 'denied') return null
   if (target !== 'needs-key') return { target, records: [record] }
   const keyed = { ...record, key: Buffer.from(now.uniqueId()) }
-  return { target: now.routeOf(topic, keyed, origin) as PartitionId, records: [keyed] }
+  return { target: now.routeOf(topic, keyed, owner, origin) as PartitionId, records: [keyed] }
 }
 
 /** The secrets with a new one before them; the others end. */

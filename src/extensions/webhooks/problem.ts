@@ -13,6 +13,7 @@ const KINDS = {
   'bad-request': { status: 400, title: 'Invalid request' },
   'not-found': { status: 404, title: 'Webhook not found' },
   'handshake-rejected': { status: 409, title: 'CloudEvents handshake rejected by the webhook receiver' },
+  'owner-denied': { status: 409, title: 'The webhook is paused because its owner lacks a permission' },
   'too-many-webhooks': { status: 409, title: 'Too many webhooks' },
   'too-many-replays': { status: 409, title: 'Too many webhook replays in progress' },
   'precondition-failed': { status: 412, title: 'Precondition failed' },
@@ -51,6 +52,13 @@ export type ShownReply = Extract<WebhookReply, { kind: 'webhook' }>
 /** The webhook that a machine shows, or why it does not. */
 export function shownIn(reply: WebhookReply | Refused): ShownReply | Fault {
   return !isRefused(reply) && reply.kind === 'webhook' ? reply : faultIn(reply)
+}
+
+/** Like `shownIn`, for requests that send something to the webhook. These need the owner's permissions too. */
+export function permittedIn(reply: WebhookReply | Refused): ShownReply | Fault {
+  const shown = shownIn(reply)
+  const denial = 'fault' in shown ? undefined : shown.state.denial
+  return denial === undefined ? shown : { fault: 'owner-denied', detail: denial }
 }
 
 /** The reason why a machine has not done what it was asked for. */

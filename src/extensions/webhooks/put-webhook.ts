@@ -6,6 +6,7 @@ import { definitionIn, definitionProblem, type GivenWebhook } from './given-webh
 import { shakeHands } from './handshake.ts'
 import { newSecret } from './message/secret.ts'
 import { type Fault, malformed, notReady, type ShownReply, shownIn } from './problem.ts'
+import { rightsOfDeliveries } from './rights.ts'
 import type { Webhooks } from './webhooks.ts'
 
 export const SECRET_BYTES = 32
@@ -21,6 +22,7 @@ export async function putWebhook(
 ): Promise<ShownReply | Fault> {
   const { environment, sender } = webhooks.port
   if (environment === null || sender === null) return notReady()
+  const owner = webhooks.port.authorize(request, rightsOfDeliveries(given))
   const known = await webhooks.show(id)
   if (isRefused(known)) return notReady(known)
   const former = known.kind === 'webhook' ? known.state.webhook : null
@@ -41,7 +43,16 @@ export async function putWebhook(
     )
   const spare =
     definition.mode === 'raw' ? {} : { spareSecret: newSecret(environment.randomBytes(SECRET_BYTES)) }
-  const put = { kind: 'put', id, definition, secret, ...spare, starts, ...conditionOf(request) } as const
+  const put = {
+    kind: 'put',
+    id,
+    definition,
+    owner,
+    secret,
+    ...spare,
+    starts,
+    ...conditionOf(request),
+  } as const
   return shownIn(await webhooks.submit(put, request))
 }
 

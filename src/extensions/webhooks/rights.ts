@@ -1,13 +1,26 @@
+import { autoCreatedTopicRights } from '../../base/owner.ts'
 import type { Right } from '../../base/rights.ts'
-import type { GivenWebhook } from './given-webhook.ts'
+import type { DenialOf } from '../../machine/system/service-access.ts'
+import { letterTopic } from './dead-letter-topic.ts'
+import type { Definition } from './definition.ts'
+import type { Webhook } from './webhook-command.ts'
 
-/** The rights that it takes to make a webhook, or to change it. */
-export function rightsToPut(given: GivenWebhook): readonly Right[] {
-  return [{ operation: 'alter', type: 'webhook', name: given.id ?? '' }, ...rightsOfDeliveries(given)]
+/** The permission to create or replace one webhook of a bulk request. The route checks `rightsOfDeliveries` itself. */
+export function rightToPut({ id = '' }: { readonly id?: string }): Right {
+  return { operation: 'alter', type: 'webhook', name: id }
 }
 
-/** The rights on the topics that a webhook reads for whoever has defined it, and on the one that it is told to write to. */
-export function rightsOfDeliveries({ topics, dead_letter: letters }: GivenWebhook): readonly Right[] {
-  const read = topics.map((name): Right => ({ operation: 'read', type: 'topic', name }))
-  return letters === undefined ? read : [...read, { operation: 'write', type: 'topic', name: letters }]
+/** The permissions that a webhook's owner needs: on its topics, and on their dead-letter topics. */
+export function rightsOfDeliveries(definition: Pick<Definition, 'topics' | 'dead_letter'>): readonly Right[] {
+  const { topics } = definition
+  const deadLetterTopics = new Set(topics.map((topic) => letterTopic(definition, topic)))
+  return [
+    ...topics.map((name): Right => ({ operation: 'read', type: 'topic', name })),
+    ...[...deadLetterTopics].flatMap(autoCreatedTopicRights),
+  ]
+}
+
+/** Returns why a webhook may not deliver, or null if its owner has all permissions that it needs. */
+export function denialOfWebhook({ owner, definition }: Webhook, denialOf: DenialOf): string | null {
+  return denialOf(owner, definition, rightsOfDeliveries)
 }

@@ -13,7 +13,7 @@ import type { GivenWebhook } from './given-webhook.ts'
 import { newSecret, secretProblem } from './message/secret.ts'
 import { malformed, notReady, problemAnswer, shownIn, statusOf } from './problem.ts'
 import { putWebhook, SECRET_BYTES } from './put-webhook.ts'
-import { rightsOfDeliveries, rightsToPut } from './rights.ts'
+import { rightsOfDeliveries, rightToPut } from './rights.ts'
 import { DOCS } from './route-docs.ts'
 import { DEFINED, DEFINED_ALL, ID_PARAMETER, OUTCOMES, ROTATION, WEBHOOK, WEBHOOKS } from './shapes.ts'
 import type { WebhookReply } from './webhook-command.ts'
@@ -48,7 +48,7 @@ export function webhookRoutes(webhooks: Webhooks): readonly HttpRoute[] {
       method: 'POST',
       ...OF_ALL,
       needs: 'admission',
-      needsToo: ({ body }) => (body as GivenWebhooks).webhooks.flatMap(rightsToPut),
+      needsToo: ({ body }) => (body as GivenWebhooks).webhooks.map(rightToPut),
       operation: 'putWebhooks',
       ...DOCS.putWebhooks,
       body: DEFINED_ALL,
@@ -69,7 +69,6 @@ export function webhookRoutes(webhooks: Webhooks): readonly HttpRoute[] {
     {
       method: 'PUT',
       ...OF_ONE,
-      needsToo: ({ body }) => rightsOfDeliveries(body as GivenWebhook),
       operation: 'putWebhook',
       ...DOCS.putWebhook,
       body: DEFINED,
@@ -181,6 +180,8 @@ async function putAll(webhooks: Webhooks, request: HttpRequest): Promise<HttpAns
   const { webhooks: all } = request.body as GivenWebhooks
   if (new Set(all.map(({ id }) => id)).size < all.length)
     return problemAnswer(malformed('the request lists the same webhook id more than once'))
+  // A missing permission rejects the whole request, before any webhook is saved.
+  for (const given of all) webhooks.port.authorize(request, rightsOfDeliveries(given))
   const outcomes: object[] = []
   for (let from = 0; from < all.length; from += AT_A_TIME) {
     const some = all.slice(from, from + AT_A_TIME)

@@ -1,5 +1,5 @@
 import type { JsonSchema } from '../../base/http-route.ts'
-import { exactObject, NEXT_PAGE } from '../../base/json-shapes.ts'
+import { exactObject, NEXT_PAGE, ownershipMembers, withOptional } from '../../base/json-shapes.ts'
 import { ALGORITHMS } from '../../base/rate/definition.ts'
 import { CHOICE_MEMBERS } from './choice/shapes.ts'
 import { ORDERINGS, PARKED_POLICIES, TIMEOUT_MS_MAX } from './definition.ts'
@@ -225,17 +225,17 @@ const SECRETS: JsonSchema = {
 
 /** How a webhook does. */
 const STATE: JsonSchema = {
-  ...exactObject({
+  ...withOptional(ownershipMembers('delivery'), {
     status: { type: 'string', enum: ['active', 'paused', 'disabled'] },
     reason: {
       type: ['string', 'null'],
-      enum: ['paused', 'gone', 'failing', null],
+      enum: ['paused', 'unauthorized', 'gone', 'failing', null],
       description:
-        'Why webhook delivery has stopped: `paused` by a user, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active.',
+        'Why webhook delivery has stopped: `paused` by a user, `unauthorized` while the owner lacks a permission, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active.',
     },
     since: {
       ...TIME_OR_NONE,
-      description: 'When the webhook was paused or disabled, or null while it is active.',
+      description: 'When the webhook was paused or disabled, or null while it is active or `unauthorized`.',
     },
     failing_since: {
       ...TIME_OR_NONE,

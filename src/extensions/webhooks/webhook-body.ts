@@ -1,3 +1,4 @@
+import { ownershipFields } from '../../base/owner.ts'
 import { toApiNames } from './api-names.ts'
 import type { Webhook, WebhookState } from './webhook-command.ts'
 
@@ -14,7 +15,7 @@ export interface ShownParts {
 
 /** A webhook as it is shown over HTTP. Its secrets are told by their ends alone, but for one that was made just now. */
 export function webhookBody(
-  { webhook, status }: WebhookState,
+  { webhook, status, denial }: WebhookState,
   { missingTopics, secret, publicKeys, behind = null }: ShownParts,
 ): object {
   const { id, secrets, halt, failingSinceMs } = webhook
@@ -31,8 +32,8 @@ export function webhookBody(
       ...(publicKeys[index] ? { public_key: publicKeys[index] } : {}),
     })),
     state: {
-      status: statusOf(webhook),
-      reason: halt?.reason ?? null,
+      status: statusOf(webhook, denial !== undefined),
+      reason: halt?.reason ?? (denial === undefined ? null : 'unauthorized'),
       since: timeText(halt?.atMs ?? null),
       failing_since: timeText(failingSinceMs),
       missing_topics: missingTopics,
@@ -43,13 +44,14 @@ export function webhookBody(
       delivered: status?.delivered ?? 0,
       failed: status?.failed ?? 0,
       dead: status?.dead ?? 0,
+      ...ownershipFields(webhook.owner, denial),
     },
   }
 }
 
 /** The status of a webhook in a word. */
-export function statusOf({ halt }: Webhook): 'active' | 'paused' | 'disabled' {
-  if (halt === null) return 'active'
+export function statusOf({ halt }: Webhook, isDenied: boolean): 'active' | 'paused' | 'disabled' {
+  if (halt === null) return isDenied ? 'paused' : 'active'
   return halt.reason === 'paused' ? 'paused' : 'disabled'
 }
 

@@ -36,6 +36,8 @@ export class WebhookBook {
   onChange: (id: string) => void = () => {}
   /** Counted by the worker: attempts by what became of the record, and records that were gone before there was any. */
   readonly counts = { delivered: 0, failed: 0, throttled: 0, gone: 0, dead: 0, missed: 0 }
+  /** Set by the worker: the webhooks that it has paused because their owner lacks a permission. */
+  readonly denied = new Set<string>()
   /** Set by the worker. */
   statusOf: (id: string) => LiveStatus | null = () => null
 

@@ -1,4 +1,5 @@
 import type { Page } from '../../base/first-names.ts'
+import type { Owner } from '../../base/owner.ts'
 import type { VersionCondition } from '../../base/version-condition.ts'
 import type { EffectRecord, PartitionId } from '../../machine/system/system-machine.ts'
 import type { Move } from './cursor.ts'
@@ -25,6 +26,7 @@ export interface Webhook {
   readonly instance?: string
   readonly version: number
   readonly definition: Definition
+  readonly owner?: Owner | undefined
   /** The newest first. */
   readonly secrets: readonly KeptSecret[]
   /** null: it is sent to. */
@@ -54,6 +56,7 @@ export interface Letter {
   readonly topic: string
   readonly record: EffectRecord
   readonly origin: PartitionId
+  readonly owner?: Owner | undefined
 }
 
 /** The outcome of some work on the outside, as the worker notes it. */
@@ -77,6 +80,7 @@ export type WebhookCommand =
       readonly kind: 'put'
       readonly id: string
       readonly definition: Definition
+      readonly owner?: Owner | undefined
       /** Signs from now on, by itself; null: the secrets stay as they are. */
       readonly secret: string | null
       /** Signs where there would be no secret else. */
@@ -126,6 +130,8 @@ export interface WebhookState {
   readonly webhook: Webhook
   readonly status: LiveStatus | null
   readonly positions: readonly Position[]
+  /** Set while the webhook is paused because its owner lacks a permission. */
+  readonly denial?: string | undefined
 }
 
 /** The state of a webhook as its worker knows it, for as long as that lives. */

@@ -385,6 +385,10 @@ export type LimitWithCounts = {
   /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
   "keys"?: number
   "counts": LimitCounts
+  /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
+  "owner"?: string
+  /** Why the writing of events is paused, such as a permission that the owner has lost. Omitted otherwise. */
+  "blocked_reason"?: string
 }
 
 /** All rate limits in the domain. */
@@ -766,6 +770,10 @@ export type CounterDetails = {
   "as_of_offset"?: (number)[]
   /** For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
   "lag_ms"?: number | null
+  /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
+  "owner"?: string
+  /** Why the counting of the topic is paused, such as a permission that the owner has lost. Omitted otherwise. */
+  "blocked_reason"?: string
 }
 
 /** The elements were added to the counter's distinct count. */
@@ -795,6 +803,10 @@ export type Uniques = {
   "as_of_offset"?: (number)[]
   /** For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
   "lag_ms"?: number | null
+  /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
+  "owner"?: string
+  /** Why the counting of the topic is paused, such as a permission that the owner has lost. Omitted otherwise. */
+  "blocked_reason"?: string
 }
 
 export type WeightedItem = {
@@ -832,6 +844,10 @@ export type TopItems = {
   "as_of_offset"?: (number)[]
   /** For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
   "lag_ms"?: number | null
+  /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
+  "owner"?: string
+  /** Why the counting of the topic is paused, such as a permission that the owner has lost. Omitted otherwise. */
+  "blocked_reason"?: string
 }
 
 export type Quantile = {
@@ -853,6 +869,10 @@ export type Quantiles = {
   "as_of_offset"?: (number)[]
   /** For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
   "lag_ms"?: number | null
+  /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
+  "owner"?: string
+  /** Why the counting of the topic is paused, such as a permission that the owner has lost. Omitted otherwise. */
+  "blocked_reason"?: string
 }
 
 /** One cluster's contribution to a counter that several clusters increment. */
@@ -982,6 +1002,10 @@ export type DelayedPage = {
   "records": (DelayedRecord)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
+  /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
+  "owner"?: string
+  /** Why delivery is paused, such as a permission that the owner has lost. Omitted otherwise. */
+  "blocked_reason"?: string
 }
 
 /** The delayed record was cancelled and will not be delivered. */
@@ -1044,6 +1068,7 @@ export type Dependencies = {
 
 /** The current state of a schedule and its run counts. */
 export type ScheduleState = {
+  /** Whether a user has paused the schedule, or its owner lacks a permission. */
   "paused": boolean
   /** The scheduled time of the schedule's next run, or null if there is none. */
   "next": string | null
@@ -1057,8 +1082,10 @@ export type ScheduleState = {
   "missed": number
   /** The next scheduled time that the schedule's current backfill (a run for each time in a past range) will run, or null if no backfill is in progress. */
   "backfill": string | null
-  /** Why a due schedule run cannot fire, such as a deleted target topic. Null if the schedule is not blocked. */
+  /** Why a due schedule run cannot fire, such as a deleted target topic or a permission that the owner has lost. Null if the schedule is not blocked. */
   "blocked_reason": string | null
+  /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
+  "owner"?: string
 }
 
 /** A schedule definition and its current state. */
@@ -1382,9 +1409,9 @@ export type WebhookSecret = {
 /** The delivery status and counters of a webhook. */
 export type WebhookState = {
   "status": "active" | "paused" | "disabled"
-  /** Why webhook delivery has stopped: `paused` by a user, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active. */
-  "reason": "paused" | "gone" | "failing" | null
-  /** When the webhook was paused or disabled, or null while it is active. */
+  /** Why webhook delivery has stopped: `paused` by a user, `unauthorized` while the owner lacks a permission, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active. */
+  "reason": "paused" | "unauthorized" | "gone" | "failing" | null
+  /** When the webhook was paused or disabled, or null while it is active or `unauthorized`. */
   "since": string | null
   /** When the current streak of failed webhook requests began, or null if the receiver is healthy. */
   "failing_since": string | null
@@ -1403,6 +1430,10 @@ export type WebhookState = {
   "failed": number
   /** The number of records that the webhook dead-lettered since the last failover or restart of the broker that runs it. */
   "dead": number
+  /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
+  "owner"?: string
+  /** Why delivery is paused, such as a permission that the owner has lost. Omitted otherwise. */
+  "blocked_reason"?: string
 }
 
 /** A webhook's definition and delivery status. */

@@ -4,6 +4,7 @@ import { ManualEnvironment } from '../../base/environment.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { DueMoments } from './due-moments.ts'
 import type { FoundRecords } from './record-lookups.ts'
+import { OPEN_ACCESS } from './service-access.ts'
 import type { PartitionId, RecordReference, SourceRecord } from './system-machine.ts'
 
 const NEAR: PartitionId = { topicId: 'topic that is up ' as Uuid, partition: 0 }
@@ -18,11 +19,12 @@ function rig(find: (source: PartitionId, offsets: readonly number[]) => FoundRec
   const reads: number[] = []
   const moments = new DueMoments({
     shell: {
-      missingTopics: new Set(),
+      missingTopics: new Map(),
       refuses: () => false,
       shares: { isCongested: () => false },
       recordFor: (id) => references.get(id) ?? null,
     },
+    access: OPEN_ACCESS,
     lookups: {
       find: async (source, offsets) => {
         reads.push(offsets.length)

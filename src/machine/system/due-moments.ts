@@ -1,14 +1,16 @@
 import type { Environment } from '../../base/environment.ts'
 import { Turn } from '../../base/turn.ts'
+import { guardedLookups } from './guarded-topics.ts'
 import { partitionKey } from './outbox.ts'
 import type { OutboxShares } from './outbox-shares.ts'
 import type { RecordLookups } from './record-lookups.ts'
+import type { Actor, ServiceAccess } from './service-access.ts'
 import type { ShellCommand } from './shell-command.ts'
 import type { FoundRecord, PartitionId, RecordReference } from './system-machine.ts'
 
 /** The shell of a machine, as far as it is told of moments. */
 interface ToldShell {
-  readonly missingTopics: Set<string>
+  readonly missingTopics: Map<string, Actor>
   readonly shares: Pick<OutboxShares, 'isCongested'>
   refuses(command: ShellCommand<never>): boolean
   recordFor(id: number): RecordReference | null | undefined
@@ -18,6 +20,7 @@ interface ToldShell {
 interface DueMomentsOptions {
   readonly shell: ToldShell
   readonly lookups: RecordLookups | undefined
+  readonly access: ServiceAccess
   /** Resolves to whether the command was decided, and that is committed. */
   submit(command: ShellCommand<never>): Promise<boolean>
   /** Has a moment told again, soon or after a time. */
@@ -168,7 +171,8 @@ export class DueMoments {
     { source }: Lane,
     some: readonly Awaited[],
   ): Promise<ReadonlyMap<number, FoundRecord | null> | 'too-many' | null> {
-    const { again, lookups } = this.#options
+    const { access, again, lookups } = this.#options
+    if (access.sourceDenial(source.topicId) !== null) return null
     const offsets = [...new Set(some.map(({ offset }) => offset))].sort((one, other) => one - other)
     // The machine delivers or dead-letters each record for good, based on the topics and configs in this broker's metadata.
     const [found, isCurrent] = await Promise.all([lookups!.find(source, offsets), lookups!.passBarrier()])
@@ -180,7 +184,9 @@ export class DueMoments {
       const record = byOffset.get(offset)
       const config = lookups!.configOf(topicId)
       if (config === null) return null
-      if (record !== undefined) records.set(id, { ...record, config })
+      // The permission may have been revoked during the lookup, and `source` may hold copies from several topics.
+      if (access.sourceDenial(topicId) !== null) again(id, AWAY_AGAIN_MS_MAX)
+      else if (record !== undefined) records.set(id, { ...record, config })
       else if (this.#isMoved(id, source, offset)) again(id)
       else records.set(id, null)
     }
@@ -196,11 +202,11 @@ export class DueMoments {
 
   /** Where it is refused, the log takes nothing just now, or the instance has ended with its agenda. */
   #submit(command: ShellCommand<never> & { readonly kind: 'due' }): void {
-    const { again, lookups, shell, submit } = this.#options
+    const { access, again, lookups, shell, submit } = this.#options
     void submit(command).then((isTaken) => {
       if (!isTaken) for (const id of command.ids) again(id)
     })
-    makeMissingTopics(shell, lookups)
+    makeMissingTopics(shell, lookups, access)
   }
 }
 
@@ -208,7 +214,8 @@ export class DueMoments {
 export function makeMissingTopics(
   { missingTopics }: Pick<ToldShell, 'missingTopics'>,
   lookups: RecordLookups | undefined,
+  access: ServiceAccess,
 ): void {
-  for (const topic of missingTopics) lookups!.makeTopic(topic)
+  for (const [topic, actor] of missingTopics) guardedLookups(lookups!, access).makeTopic(topic, actor)
   missingTopics.clear()
 }

@@ -3,6 +3,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import type { CheckpointSizes } from '../checkpoint-cycle.ts'
 import type { Now, TicketReply } from '../machine.ts'
 import type { HostedMachine } from '../runtime.ts'
+import { DecisionContext } from './decision-context.ts'
 import { Inbox, type SourcePosition, type SourceSlice } from './inbox.ts'
 import { KeptAnswers, type UserKey } from './kept-answers.ts'
 import { LogStart } from './log-start.ts'
@@ -14,10 +15,16 @@ import type { OwnEvent, ShellEvent } from './own-event.ts'
 import type { PoisonPills, Thing } from './poison-pills.ts'
 import { ProgressCommitter } from './progress-committer.ts'
 import { type KnownFence, SeenTokens } from './seen-tokens.ts'
+import {
+  type Actor,
+  type DefinitionStatus,
+  type DenialOf,
+  OPEN_ACCESS,
+  type ServiceAccess,
+} from './service-access.ts'
 import type { ShellCommand, ShellQuery, ShellReply, SourceStart } from './shell-command.ts'
 import type {
   Effect,
-  EffectRecord,
   FoundRecord,
   PartitionId,
   RecordReference,
@@ -25,15 +32,12 @@ import type {
   SystemDecision,
   SystemMachine,
   SystemNow,
-  TopicPositions,
 } from './system-machine.ts'
 import type { SystemSample } from './system-metric.ts'
 import { SYSTEM_SIZES, type SystemSizes } from './system-sizes.ts'
 
 type Asked<Command> = Extract<ShellCommand<Command>, { kind: 'command' }>
 
-/** A record that has a partition in every topic. */
-const ANY_KEY: EffectRecord = { key: Buffer.alloc(0), value: null }
 /** Above this part of what an outbox may hold, what is done is noted at once, since until then it is kept. */
 const NOTE_SHARE = 1 / 8
 /** The part of a batch that is for what lies behind the events of things, and the most of it. */
@@ -63,13 +67,13 @@ export class MachineShell<Command, Event, Reply, Query = never>
   readonly outbox: Outbox
   readonly shares: OutboxShares
   /** Topics that the machine would write to, for whoever makes them and takes them out. */
-  readonly missingTopics = new Set<string>()
+  readonly missingTopics = new Map<string, Actor>()
   readonly inbox = new Inbox()
   readonly logStart = new LogStart()
   readonly #answers: KeptAnswers<Reply>
   readonly #tokens: SeenTokens
   readonly #machine: SystemMachine<Command, Event, Reply, Query>
-  readonly #routeOf: RouteOf
+  readonly #context: DecisionContext
   readonly #batchBytesMax: number
   readonly #sizes: SystemSizes
   readonly #pills: PoisonPills
@@ -84,10 +88,10 @@ export class MachineShell<Command, Event, Reply, Query = never>
     batchBytesMax: number,
     sizes: SystemSizes = SYSTEM_SIZES,
     memory = new MemoryBudget().open(),
+    access: ServiceAccess = OPEN_ACCESS,
   ) {
     this.#pills = pills
     this.#machine = machine
-    this.#routeOf = routeOf
     this.#batchBytesMax = batchBytesMax
     this.#sizes = sizes
     this.memory = memory
@@ -95,6 +99,8 @@ export class MachineShell<Command, Event, Reply, Query = never>
     this.shares = new OutboxShares(this.outbox, memory.outbox)
     this.#answers = new KeptAnswers(memory.responses)
     this.#tokens = new SeenTokens(memory.fences)
+    const { inbox, shares } = this
+    this.#context = new DecisionContext({ routeOf, access, inbox, shares, isKept: this.#answers.isKept })
     if (sizes.checkpoint !== undefined) this.checkpointSizes = sizes.checkpoint
   }
 
@@ -107,19 +113,20 @@ export class MachineShell<Command, Event, Reply, Query = never>
 
   decide(command: ShellCommand<Command>, ticket: number, now: Now): Outcome<Command, Event, Reply> {
     this.#thing = null
+    this.#context.reset()
     if (command.kind === 'command')
       return command.fence === undefined
         ? this.#decideCommand(command, ticket, now)
         : this.#decideFenced(command, command.fence, ticket, now)
     if (command.kind === 'take') return this.#take(command.slice, ticket, now)
-    if (command.kind === 'source-start') return this.#heardOfStart(command, ticket, this.#systemNow(now))
+    if (command.kind === 'source-start') return this.#heardOfStart(command, ticket, this.#context.nowOf(now))
     const outcome = this.#work(command, now)
     if (ticket < 0) return outcome
     return { ...outcome, replies: [...outcome.replies, { ticket, reply: { position: null } }] }
   }
 
   #decideCommand(request: Asked<Command>, ticket: number, time: Now): Outcome<Command, Event, Reply> {
-    const now = this.#systemNow(time, request.principal)
+    const now = this.#context.nowOf(time, request.principal)
     return request.asked === undefined
       ? this.#outcomeOf(this.#machine.decide(request.command, ticket, now), now)
       : this.#decideOnce(request.command, { ...request.asked, user: userOf(request) }, ticket, now)
@@ -173,10 +180,10 @@ export class MachineShell<Command, Event, Reply, Query = never>
       case 'timer':
         // Others will ask for other things at the end of a turn: whoever asks for this one is refused, and nothing else.
         if (command.isOfTurn)
-          return this.#outcomeOf(this.#machine.decide(command.command, -1, this.#systemNow(now)), now)
+          return this.#outcomeOf(this.#machine.decide(command.command, -1, this.#context.nowOf(now)), now)
         if (this.#pills.has(command.key)) return done([])
         return this.#about(command.key, () =>
-          this.#outcomeOf(this.#machine.decide(command.command, -1, this.#systemNow(now)), now),
+          this.#outcomeOf(this.#machine.decide(command.command, -1, this.#context.nowOf(now)), now),
         )
       case 'answered':
         this.shares.acknowledged(command.target)
@@ -209,7 +216,8 @@ export class MachineShell<Command, Event, Reply, Query = never>
     record: FoundRecord | null | undefined,
   ): SystemDecision<Command, Event, Reply> {
     const decision = this.#machine.due!(id, now, record)
-    if (decision.missingTopic !== undefined) this.missingTopics.add(decision.missingTopic)
+    if (decision.missingTopic !== undefined)
+      this.missingTopics.set(decision.missingTopic.name, decision.missingTopic.actor)
     return decision
   }
 
@@ -256,7 +264,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
     if (query.kind === 'limits')
       return { limits: this.inbox.limitsOf(query.source), version: this.inbox.limitsVersion(now.uniqueId) }
     if (query.kind === 'position') return { position: this.inbox.positionOf(query.source) }
-    return this.#machine.answer!(query.query, this.#systemNow(now))
+    return this.#machine.answer!(query.query, this.#context.nowOf(now))
   }
 
   /** See SystemMachine.recordFor; undefined: the machine asks for none. */
@@ -266,7 +274,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
 
   resume(now: Now): Outcome<Command, Event, Reply> {
     this.#answers.forgetOld(now.wallMs)
-    const resumed = this.#machine.resume?.(this.#systemNow(now))
+    const resumed = this.#machine.resume?.(this.#context.nowOf(now))
     const outcome = resumed === undefined ? done<Command, Event, Reply>([]) : this.#outcomeOf(resumed, now)
     const owed = [...this.outbox.openTargets()].flatMap((target) => this.#owed(target))
     const events = [
@@ -294,6 +302,11 @@ export class MachineShell<Command, Event, Reply, Query = never>
   /** See SystemMachine.samples. */
   samples(metric: string): Iterable<SystemSample> {
     return this.#machine.samples!(metric)
+  }
+
+  /** See SystemMachine.statuses. */
+  statuses(denialOf: DenialOf): Iterable<DefinitionStatus> {
+    return this.#machine.statuses?.(denialOf) ?? []
   }
 
   /** The topics that it has written to or read. */
@@ -331,7 +344,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
     if (kept.has(partitionKey(target))) return undefined
     const decision = this.#machine.undeliverable?.({ target, records: [record] }, now)
     if (decision?.missingTopic === undefined) return decision
-    this.missingTopics.add(decision.missingTopic)
+    this.missingTopics.set(decision.missingTopic.name, decision.missingTopic.actor)
     kept.set(partitionKey(target), sequence)
     return undefined
   }
@@ -382,7 +395,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
 
   /** The events that come of a digest; null: it is too coarse. */
   #digested({ source, fromOffset, digest }: SourceSlice, now: Now): readonly Event[] | null {
-    const decide = () => this.#machine.takeDigest!(digest, this.#systemNow(now))
+    const decide = () => this.#machine.takeDigest!(digest, this.#context.nowOf(now))
     return this.#about({ source, offset: fromOffset }, decide)
   }
 
@@ -397,7 +410,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
     end: (from: number, end: number, hasEvents: boolean) => Outcome<Command, Event, Reply>,
     more: readonly Event[] = [],
   ): Outcome<Command, Event, Reply> {
-    const systemNow = this.#systemNow(now)
+    const systemNow = this.#context.nowOf(now)
     const part = (from: number): Outcome<Command, Event, Reply> => {
       const effects: Effect[] = []
       let hasEvents = false
@@ -452,6 +465,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
       timers: timers.length === 0 ? [] : timers.map(wrapped),
     }
     if (effects === undefined || effects.length === 0) return outcome
+    this.#context.verify(effects)
     const outgoing: OutgoingEffects[] = []
     for (const own of this.outbox.eventsFor(effects, now.wallMs)) {
       all.push({ own, event: null })
@@ -478,30 +492,6 @@ export class MachineShell<Command, Event, Reply, Query = never>
   #owed(target: PartitionId): OutgoingEffects[] {
     const range = this.outbox.rangeOf(target)
     return range === null ? [] : [{ target, lastSequence: range.nextSequence - 1 }]
-  }
-
-  readonly #positionOf = (source: PartitionId): number | null => this.inbox.positionOf(source)?.offset ?? null
-
-  #systemNow({ wallMs, monotonicMs, uniqueId, random }: Now, principal: string | null = null): SystemNow {
-    const routeOf = (topic: string, record: EffectRecord, origin?: PartitionId) =>
-      this.#routeOf(topic, record, random, origin)
-    const positionsOf = (topic: string): TopicPositions | null => {
-      const target = routeOf(topic, ANY_KEY)
-      if (typeof target === 'string') return null
-      return { topicId: target.topicId, offsets: this.inbox.offsetsOf(target.topicId) }
-    }
-    return {
-      wallMs,
-      monotonicMs,
-      uniqueId,
-      random,
-      principal,
-      routeOf,
-      isKept: this.#answers.isKept,
-      isBlocked: (target) => this.shares.isBlocked(target, monotonicMs),
-      positionOf: this.#positionOf,
-      positionsOf,
-    }
   }
 }
 

@@ -68,6 +68,7 @@ export class SourceReader {
   readonly #takers: SourceTakers
   readonly #telling: Telling
   readonly #startsAt: 'earliest' | 'latest'
+  readonly #isPaused: () => boolean
   readonly #environment: Environment
   readonly #logger: Logger
   readonly #all: Taker[] = []
@@ -91,6 +92,8 @@ export class SourceReader {
     telling: Telling
     /** The place at which a machine begins that has taken nothing of the source yet. */
     startsAt: 'earliest' | 'latest'
+    /** Polled. While it returns true, no record is handed to a machine. */
+    isPaused?: () => boolean
     environment: Environment
     logger: Logger
   }) {
@@ -98,6 +101,7 @@ export class SourceReader {
     this.#takers = options.takers
     this.#telling = options.telling
     this.#startsAt = options.startsAt
+    this.#isPaused = options.isPaused ?? (() => false)
     this.#environment = options.environment
     this.#logger = options.logger
     for (let partition = 0; partition < options.takers.partitionCount; partition++)
@@ -179,6 +183,10 @@ export class SourceReader {
     if (this.#isClosed) return false
     if (behind.length === 0) {
       if (present.length === this.#all.length && lastStableOffset >= this.#endMax) this.#isDone()
+      return false
+    }
+    if (this.#isPaused()) {
+      this.#readLater()
       return false
     }
     const fromOffset = Math.max(startOffset, Math.min(...behind.map(({ offset }) => offset!)))

@@ -1,12 +1,24 @@
+import type { Owner } from '../../base/owner.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { DecodedRecord } from '../../protocol/records.ts'
+import type { Actor } from './service-access.ts'
 import type { PartitionId } from './system-machine.ts'
 
 /** A topic that a system reads. */
 export interface SourceTopic {
   readonly topicId: Uuid
   readonly partitionCount: number
+  /** The owner of the config that makes the topic a source. */
+  readonly owner?: Owner | undefined
+  /** Why the service has paused the topic. Absent or null if it has not. */
+  readonly denial?: string | null
 }
+
+/**
+ * Lists the actors that a read is for. The read is allowed if any of them may read the topic, so a worker that shares one read
+ * between definitions must check each definition before it uses the records.
+ */
+export type Readers = () => Iterable<Actor>
 
 /** The end of a source, and how far behind a reader is. */
 export interface SourceEnd {
@@ -37,8 +49,8 @@ export interface SourceTopics {
   endOf(source: PartitionId, position: number): Promise<SourceEnd | null>
   /** The first offset whose record is not older than a time, as ListOffsets tells it, or the end; null: the leader can't be asked. */
   offsetAt(source: PartitionId, atMs: number): Promise<number | null>
-  /** Reads from an offset on, for whoever looks again at what the machines have taken; null: it can't be read now. */
-  read(source: PartitionId, offset: number): Promise<SourcePage | null>
+  /** Reads from an offset on, for whoever looks again at what the machines have taken; null: it can't be read now, or is denied. */
+  read(source: PartitionId, offset: number, readers: Readers): Promise<SourcePage | null>
   /** The same for whoever goes on with what comes: where there is nothing yet, it waits for some half a minute. */
-  follow(source: PartitionId, offset: number): Promise<SourcePage | null>
+  follow(source: PartitionId, offset: number, readers: Readers): Promise<SourcePage | null>
 }

@@ -24,6 +24,7 @@ import type { Agenda } from '../moments/agenda.ts'
 import { MomentService } from '../moments/moment-service.ts'
 import type { RecordLookups } from './record-lookups.ts'
 import type { Delivery, EffectTargets } from './sender.ts'
+import { OPEN_ACCESS } from './service-access.ts'
 import { SystemHost } from './system-host.ts'
 import type { Effect, PartitionId, SourceRecord, SystemNow } from './system-machine.ts'
 import { SYSTEM_SIZES, type SystemSizes } from './system-sizes.ts'
@@ -153,6 +154,7 @@ function rig(options: RigOptions = {}) {
       machines.push(machine)
       return machine
     },
+    access: OPEN_ACCESS,
     routeOf: () => ({ topicId: OUTPUT, partition: 0 }),
     targets: target,
     isDeleted: async () => false,
@@ -234,7 +236,9 @@ describe('an effect', () => {
     class Missing extends WordCount {
       override undeliverable(effect: Effect, now: SystemNow) {
         const isMissed = made.length < 2 && String(effect.records[0]!.key) === 'b'
-        return isMissed ? { events: [], missingTopic: 'letters' } : super.undeliverable(effect, now)
+        return isMissed
+          ? { events: [], missingTopic: { name: 'letters', actor: undefined } }
+          : super.undeliverable(effect, now)
       }
     }
     const lookups = { ...NO_LOOKUPS, makeTopic: (name: string) => made.push(name) }

@@ -17,6 +17,7 @@ import type { AgendaOwner, OpenAgenda } from '../moments/agenda.ts'
 import type { Caller } from '../runtime.ts'
 import { DueMoments, makeMissingTopics } from './due-moments.ts'
 import { fenceProblem, neverGivenProblem } from './fence-problem.ts'
+import { guardedLookups, guardedTopics } from './guarded-topics.ts'
 import type { SourceLimit, SourcePosition, SourceSlice } from './inbox.ts'
 import { isKeyRefusal, keyProblem } from './key-problem.ts'
 import { MachineShell } from './machine-shell.ts'
@@ -27,6 +28,7 @@ import { PoisonPills } from './poison-pills.ts'
 import type { RecordLookups } from './record-lookups.ts'
 import { isFenceRefusal, type KnownFence } from './seen-tokens.ts'
 import { type EffectTargets, Sender } from './sender.ts'
+import type { DefinitionStatus, ServiceAccess } from './service-access.ts'
 import type {
   LimitsReply,
   NeededReply,
@@ -69,6 +71,7 @@ interface SystemHostOptions<Command, Event, Reply, Query> {
   readonly sender?: HttpSender
   readonly keyring?: Keyring
   readonly routeOf: RouteOf
+  readonly access: ServiceAccess
   readonly targets: EffectTargets
   /** Resolves to whether a topic has been deleted, or to null if that cannot be confirmed now. See `ReadBarrier.isAbsent`. */
   isDeleted(topicId: Uuid): Promise<boolean | null>
@@ -148,7 +151,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
     runtime: InstanceRuntime<ShellCommand<Command>, Reply | ShellReply>,
   ): MachineInstance<Shell<Command, Event, Reply, Query>, OutgoingEffects> {
     const { agendas, batchBytesMax, begin, environment, logger, routeOf, targets } = this.#options
-    const { sizes = SYSTEM_SIZES } = this.#options
+    const { access, lookups, sizes = SYSTEM_SIZES } = this.#options
     const submit = (command: ShellCommand<Command>) => runtime.submit(command)
     const isDone = (command: ShellCommand<Command>) => submit(command).then((reply) => !isRefused(reply))
     const agenda: OpenAgenda = agendas.open({
@@ -166,13 +169,15 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
       batchBytesMax,
       sizes,
       memory,
+      access,
     )
     this.#partitionOf.set(shell, partition)
     if (this.#options.isLossAccepted?.(partition, log.startOffset))
       shell.logStart.acceptLossBefore(log.startOffset)
     const moments = new DueMoments({
       shell,
-      lookups: this.#options.lookups,
+      lookups,
+      access,
       submit: (command) => isDone(command),
       again: (id, afterMs = DUE_AGAIN_MS) => agenda.add(environment.wallMs() + afterMs, id),
       environment,
@@ -189,7 +194,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
         forgotten: (target, sequence) => isDone({ kind: 'forgotten', target, sequence }),
         gone: ({ topicId }) => {
           const isTaken = isDone({ kind: 'topic-gone', topicId })
-          makeMissingTopics(shell, this.#options.lookups)
+          makeMissingTopics(shell, lookups, access)
           return isTaken
         },
       },
@@ -229,11 +234,12 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
     machine: SystemMachine<Command, Event, Reply, Query>,
     runtime: InstanceRuntime<ShellCommand<Command>, Reply | ShellReply>,
   ): SystemWorker | undefined {
-    const { beginWorker, environment, logger, lookups, sender, sourceTopics } = this.#options
+    const { access, beginWorker, environment, logger, lookups, sender, sourceTopics } = this.#options
     return beginWorker?.(machine, {
       submit: (command) => runtime.submit({ kind: 'command', command }) as Promise<Reply | Refused>,
-      sourceTopics: sourceTopics!,
-      lookups: lookups!,
+      sourceTopics: guardedTopics(sourceTopics!, access),
+      lookups: guardedLookups(lookups!, access),
+      access,
       sender: sender!,
       keyring: this.#options.keyring!,
       environment,
@@ -365,6 +371,11 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
   blockedTargetCount(): number {
     const nowMs = this.environment.monotonicMs()
     return [...this.machines()].reduce((count, { shares }) => count + shares.blockedCount(nowMs), 0)
+  }
+
+  /** The definitions of all machines that are led here. See SystemMachine.statuses. */
+  *statuses(): Iterable<DefinitionStatus> {
+    for (const machine of [...this.machines()]) yield* machine.statuses(this.#options.access.denialOf)
   }
 
   /** Partition whose machine answers for `key`; null while the topic is not there. */

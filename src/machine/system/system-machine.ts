@@ -1,8 +1,10 @@
+import type { Owner } from '../../base/owner.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { DecodedRecord, RecordHeader } from '../../protocol/records.ts'
 import type { Decision, Now } from '../machine.ts'
 import type { Agenda } from '../moments/agenda.ts'
 import type { PartitionMemory } from './memory-budget.ts'
+import type { Actor, DefinitionStatus, DenialOf } from './service-access.ts'
 import type { SourceConfig } from './source-config.ts'
 import type { SystemSample } from './system-metric.ts'
 
@@ -50,8 +52,12 @@ export interface SystemNow extends Now {
   /**
    * Chooses the partition of a topic for a record, as Kafka's producers do: by its key, at random where it has none. `origin`: where the
    * record comes from; if that topic has as many partitions, it is the one of the same number, whoever has chosen that.
+   * Returns 'denied' if `actor` may not write to the topic. Every effect needs a route from the same decision.
    */
-  routeOf(topic: string, record: EffectRecord, origin?: PartitionId): EffectRoute
+  routeOf(topic: string, record: EffectRecord, actor: Actor, origin?: PartitionId): EffectRoute | 'denied'
+  readonly denialOf: DenialOf
+  /** The owner of the config that makes a topic a source. */
+  sourceOwner(topicId: Uuid): Owner | undefined
   /**
    * Whether the answer to a ticket is kept, for its client may ask again (Idempotency-Key). What came of the command is then to be in the
    * events of the decision that answers it, also where it would else be in memory for a while.
@@ -75,7 +81,13 @@ export interface SystemDecision<Command, Event, Reply>
    * Of `due` and `undeliverable`: the name of a topic that the machine has to write to and that is not there. It is made if it can be, soon.
    * What can't be delivered is kept until then, and comes back again: nothing else of the decision counts.
    */
-  readonly missingTopic?: string
+  readonly missingTopic?: MissingTopic
+}
+
+/** A topic that a decision needs. It is created only if `actor` may create it. */
+export interface MissingTopic {
+  readonly name: string
+  readonly actor: Actor
 }
 
 /** A committed record of a source. Its bytes are its own: the machine may keep them. */
@@ -164,6 +176,8 @@ export interface SystemMachine<Command, Event, Reply, Query = never> {
   topicGone?(topicId: Uuid): readonly Event[]
   /** The values of one of the system's metrics, read when somebody scrapes. Must be there where there are metrics. */
   samples?(metric: string): Iterable<SystemSample>
+  /** Lists the machine's definitions and why each is paused, for the log and a metric. Iterated across turns. */
+  statuses?(denialOf: DenialOf): Iterable<DefinitionStatus>
   /** The topic of these records was deleted before they were there. */
   undeliverable?(effect: Effect, now: SystemNow): SystemDecision<Command, Event, Reply>
 }

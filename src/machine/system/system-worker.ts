@@ -3,7 +3,8 @@ import type { HttpSender } from '../../base/http-sender.ts'
 import type { Keyring } from '../../base/keyring.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Refused } from '../answers.ts'
-import type { RecordLookups } from './record-lookups.ts'
+import type { GuardedLookups } from './guarded-topics.ts'
+import type { ServiceAccess } from './service-access.ts'
 import type { SourceTopics } from './source-topics.ts'
 
 /** The surroundings of a worker. */
@@ -11,7 +12,8 @@ export interface WorkerSurroundings<Command, Reply> {
   /** Has a command decided by the machine whose worker it is. The state has changed when this returns; resolves when that is committed. */
   submit(command: Command): Promise<Reply | Refused>
   readonly sourceTopics: SourceTopics
-  readonly lookups: RecordLookups
+  readonly lookups: GuardedLookups
+  readonly access: Pick<ServiceAccess, 'version' | 'denialOf' | 'mayWrite'>
   readonly sender: HttpSender
   readonly keyring: Keyring
   readonly environment: Environment

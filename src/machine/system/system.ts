@@ -1,21 +1,26 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Fence, LockTokens, TokensOf } from '../../base/fence.ts'
 import type { GrpcMethod } from '../../base/grpc-method.ts'
+import { ProblemError, problemsOf } from '../../base/http-problem.ts'
 import type { HttpRequest, HttpRoute } from '../../base/http-route.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import type { IdempotencyKey } from '../../base/idempotency-key.ts'
 import { Keyring } from '../../base/keyring.ts'
 import type { Logger } from '../../base/logger.ts'
+import type { Owner } from '../../base/owner.ts'
 import type { RespCommand } from '../../base/resp-command.ts'
+import type { Right } from '../../base/rights.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { Refused } from '../answers.ts'
 import type { InternalTopic } from '../internal-topic.ts'
 import type { EventCodec } from '../machine.ts'
 import type { Agenda } from '../moments/agenda.ts'
 import type { Caller } from '../runtime.ts'
+import { guardedTopics } from './guarded-topics.ts'
 import { MemoryBudget, type MemoryConfig, type MemorySplit, type PartitionMemory } from './memory-budget.ts'
 import type { RecordLookups } from './record-lookups.ts'
 import type { EffectTargets } from './sender.ts'
+import { OPEN_ACCESS, type SavingRequest, type ServiceAccess } from './service-access.ts'
 import type { SourceConfig } from './source-config.ts'
 import type { BeginDigest } from './source-digest.ts'
 import type { SourceTopics } from './source-topics.ts'
@@ -36,6 +41,14 @@ import type { SystemWorker, WorkerSurroundings } from './system-worker.ts'
 interface SourceChoice {
   /** Asked of every topic, when it is there and when its config has changed. Always the same for the same name and config. */
   reads(topic: string, config: SourceConfig): boolean
+  /**
+   * The owner for whom a topic is read, and the permissions that the owner needs besides `read` on the topic. The topic is paused
+   * while one is missing. Also called for a former source that still has records to process.
+   */
+  definitionOf(
+    topic: string,
+    config: SourceConfig,
+  ): { readonly owner: Owner | undefined; readonly rights: readonly Right[] }
   /** The place to begin at in a topic that the system has not read yet. */
   readonly startsAt: 'earliest' | 'latest'
 }
@@ -46,6 +59,7 @@ interface RecordSources extends SourceChoice {
   readonly ownerOf?: never
   readonly copiesTopic?: never
   readonly recordBytesMax?: never
+  readonly isIndexOnly?: never
   /** The key whose machine takes the record, always the same for the same record; null: the record concerns nobody. */
   keyOf(record: SourceRecord): string | null
 }
@@ -55,6 +69,11 @@ interface DigestedSources extends SourceChoice {
   readonly beginDigest: BeginDigest
   /** Where machines ask for records again (`recordFor`): the key of the one that does so for a source. Retention leaves what it needs. */
   ownerOf?(source: PartitionId, topic: string): string
+  /**
+   * Set if the digests only index records for `recordFor`. They then continue while a topic is paused, and its lookups wait
+   * instead. Without this, a record that is due could overtake its own cancellation when the topic resumes.
+   */
+  readonly isIndexOnly?: true
   /** Records above this size are looked up without their key, value and headers. See `SourceRecord.isTooLarge`. */
   readonly recordBytesMax?: number
   /** The internal topic, with as many partitions as the system's own, to which they may write records that they need for long. */
@@ -145,6 +164,8 @@ interface SystemFaces {
   readonly commands: readonly RespCommand[]
 }
 
+const problem = problemsOf({ 'not-ready': { status: 503, title: 'Service unavailable' } })
+
 /** The client request behind a command: an `HttpRequest`, or `{ principal }` for a Redis or gRPC client. */
 type CommandOrigin = Pick<HttpRequest, 'principal' | 'idempotency' | 'fence'>
 
@@ -156,6 +177,7 @@ export class SystemPort<Command, Reply, Query = never> {
   #host: SystemAsked<Command, Reply, Query> | null = null
   #sourceTopics: SourceTopics | null = null
   #sender: HttpSender | null = null
+  #access: ServiceAccess | null = null
   #keyring = new Keyring()
 
   /**
@@ -173,6 +195,16 @@ export class SystemPort<Command, Reply, Query = never> {
     const principal = request?.principal.name
     const answer = this.#host?.submit(key, command, caller, request?.idempotency, request?.fence, principal)
     return answer ?? Promise.resolve({ refused: 'loading' })
+  }
+
+  /**
+   * Checks that the client has every permission that a definition needs, and returns the owner to store with it.
+   * @throws ProblemError with status 403 if a permission is missing, or 503 if the service is not hosted yet
+   */
+  authorize(request: SavingRequest, rights: readonly Right[]): Owner | undefined {
+    if (this.#access === null)
+      throw new ProblemError(problem('not-ready', 'the broker is starting: try again'))
+    return this.#access.authorize(request, rights)
   }
 
   /** Has a question answered by the machine that answers for `key`, from what is committed. */
@@ -218,10 +250,12 @@ export class SystemPort<Command, Reply, Query = never> {
   /** Attaches the host that answers from now on, and what it has around it. */
   attach(
     host: SystemAsked<Command, Reply, Query>,
-    around: Partial<Pick<SystemSurroundings, 'sourceTopics' | 'sender' | 'keyring'>> = {},
+    around: Partial<Pick<SystemSurroundings, 'access' | 'sourceTopics' | 'sender' | 'keyring'>> = {},
   ): void {
     this.#host = host
-    this.#sourceTopics = around.sourceTopics ?? null
+    this.#access = around.access ?? OPEN_ACCESS
+    this.#sourceTopics =
+      around.sourceTopics === undefined ? null : guardedTopics(around.sourceTopics, this.#access)
     this.#sender = around.sender ?? null
     this.#keyring = around.keyring ?? this.#keyring
   }
@@ -231,7 +265,7 @@ export class SystemPort<Command, Reply, Query = never> {
 export interface RoutePort<Command, Reply, Query = never>
   extends Pick<
     SystemPort<Command, Reply, Query>,
-    'query' | 'isUnused' | 'sourceTopics' | 'environment' | 'sender' | 'keyring'
+    'authorize' | 'query' | 'isUnused' | 'sourceTopics' | 'environment' | 'sender' | 'keyring'
   > {
   /** See SystemPort.submit. A request submits one command for a key. null: there is no request. */
   submit(
@@ -263,6 +297,7 @@ interface SystemAsked<Command, Reply, Query> {
 interface SystemSurroundings {
   readonly topic: InternalTopic
   readonly routeOf: RouteOf
+  readonly access: ServiceAccess
   readonly targets: EffectTargets
   isDeleted(topicId: Uuid): Promise<boolean | null>
   isLossAccepted?(partition: number, startOffset: number): boolean
@@ -314,6 +349,7 @@ export type OpenSystem = Pick<
   | 'budget'
   | 'memoryUsage'
   | 'blockedTargetCount'
+  | 'statuses'
   | 'partitionCount'
   | 'partitionOf'
   | 'positionOf'

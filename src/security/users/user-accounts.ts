@@ -10,7 +10,7 @@ import type { AccessStore } from '../access-store.ts'
 import { removalsOf } from '../owned-entries.ts'
 import type { SaslSession } from '../sasl/mechanism.ts'
 import type { Passwords } from '../sasl/plain.ts'
-import { keysText, readKeysText } from './keys-text.ts'
+import { accountIdOf, keysText, readKeysText, withAccountId } from './keys-text.ts'
 import type { PasswordChecks } from './password-checks.ts'
 import type { UserNames } from './tried-user.ts'
 
@@ -23,6 +23,7 @@ export interface UserChange {
 /** Users that are looked at for one that a decoy can be like. */
 const MODELS_MAX = 100
 const SALT_BYTES = 16
+const ID_LENGTH = 16
 const LETTERS = '0123456789abcdefghijklmnopqrstuvwxyz'
 
 /**
@@ -53,6 +54,21 @@ export class UserAccounts implements Passwords, UserNames {
 
   has(user: string): boolean {
     return this.#store.entries('user').has(user)
+  }
+
+  /** Returns an id that survives password changes but not deletion, or null if there is no such user. */
+  idOf(user: string): string | null {
+    const [text] = this.#store.entries('user').get(user)?.values() ?? []
+    return text === undefined ? null : accountIdOf(text)
+  }
+
+  /** Derived from the first keys, whose salt is random, so that brokers that create the same bootstrap user agree. */
+  #newId({ keys }: UserChange): string {
+    const texts = keys.map(([, value]) => value && keysText(value))
+    return createHmac('sha256', this.#decoySecret())
+      .update(`account ${texts}`)
+      .digest('hex')
+      .slice(0, ID_LENGTH)
   }
 
   /** See Passwords. */
@@ -124,11 +140,13 @@ export class UserAccounts implements Passwords, UserNames {
   async change(changes: readonly UserChange[]): Promise<readonly (string | null)[]> {
     const deleted = changes.filter((change) => this.#isDeletion(change)).map(({ user }) => user)
     const removals = removalsOf(this.#store, new Set(deleted))
-    const wanted = changes.map(({ user, keys }) => ({
-      table: 'user' as const,
-      name: user,
-      texts: keys.map(([mechanism, value]) => [mechanism, value === null ? null : keysText(value)] as const),
-    }))
+    const wanted = changes.map((change) => {
+      const id = this.idOf(change.user) ?? this.#newId(change)
+      const texts = change.keys.map(
+        ([mechanism, value]) => [mechanism, value && withAccountId(keysText(value), id)] as const,
+      )
+      return { table: 'user' as const, name: change.user, texts }
+    })
     const refusals = await this.#store.change([...removals, ...wanted])
     return refusals.slice(removals.length)
   }

@@ -2,7 +2,7 @@ import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { AlterConfigsResponseResponse } from '../../../protocol/generated/index.ts'
 import type { ConfigAlteration, ConfigOperation, ItemOutcome } from '../../metadata/metadata-command.ts'
 import type { ConfigResource } from '../../metadata/metadata-event.ts'
-import type { Handler } from '../../net/handler.ts'
+import type { Handler, RequestContext } from '../../net/handler.ts'
 import { quoted } from '../quoted.ts'
 import { CONFIG_RESOURCE } from './describe-configs.ts'
 import type { AdminPorts } from './ports.ts'
@@ -34,20 +34,20 @@ const RESOURCE_OF: ReadonlyMap<number, ConfigResource> = new Map([
 
 /** AlterConfigs: replaces all configs of a resource by those that the request names (C12). */
 export function alterConfigsHandler(ports: AdminPorts): Handler<'AlterConfigs'> {
-  return async ({ resources, validateOnly }) => {
+  return async ({ resources, validateOnly }, context) => {
     const wanted = resources.map(({ resourceType, resourceName, configs }) => ({
       resourceType,
       resourceName,
       changes: configs.map(({ name, value }) => ({ name, value, operation: 'set' as const })),
       replace: true,
     }))
-    return { throttleTimeMs: 0, responses: await altered(ports, wanted, validateOnly) }
+    return { throttleTimeMs: 0, responses: await altered(ports, wanted, validateOnly, context) }
   }
 }
 
 /** IncrementalAlterConfigs: sets, drops and edits single configs (C12, KIP-339). */
 export function incrementalAlterConfigsHandler(ports: AdminPorts): Handler<'IncrementalAlterConfigs'> {
-  return async ({ resources, validateOnly }) => {
+  return async ({ resources, validateOnly }, context) => {
     const wanted = resources.map(({ resourceType, resourceName, configs }): WantedResource => {
       const changes = configs.flatMap(({ name, value, configOperation }) => {
         const operation = OPERATIONS[configOperation]
@@ -56,7 +56,7 @@ export function incrementalAlterConfigsHandler(ports: AdminPorts): Handler<'Incr
       const isKnown = changes.length === configs.length
       return { resourceType, resourceName, changes: isKnown ? changes : null, replace: false }
     })
-    return { throttleTimeMs: 0, responses: await altered(ports, wanted, validateOnly) }
+    return { throttleTimeMs: 0, responses: await altered(ports, wanted, validateOnly, context) }
   }
 }
 
@@ -65,6 +65,7 @@ async function altered(
   ports: AdminPorts,
   wanted: readonly WantedResource[],
   validateOnly: boolean,
+  context: RequestContext,
 ): Promise<AlterConfigsResponseResponse[]> {
   if (wanted.length > RESOURCES_NAMED_MAX) {
     const errorMessage = `A request can alter the configs of at most ${RESOURCES_NAMED_MAX} resources`
@@ -86,7 +87,8 @@ async function altered(
   const open = outcomes.flatMap((outcome, position) => (outcome === null ? [position] : []))
   for (let from = 0; from < open.length; from += ALTERATIONS_PER_COMMAND) {
     const positions = open.slice(from, from + ALTERATIONS_PER_COMMAND)
-    const alterations = positions.map((position) => alterationOf(wanted[position]!))
+    const owner = ports.ownerOf?.(context.connection)
+    const alterations = positions.map((position) => alterationOf(wanted[position]!, owner))
     const isPrepared = validateOnly || (await ports.prepareAlterations(alterations))
     const outcome = isPrepared
       ? await ports.metadata.submit({ kind: 'alter-configs', alterations, validateOnly })
@@ -160,8 +162,10 @@ function loggerRefusal(
     : invalid('Log levels can only be set at broker startup')
 }
 
-function alterationOf({ resourceType, resourceName, changes, replace }: WantedResource): ConfigAlteration {
-  return { resource: RESOURCE_OF.get(resourceType)!, name: resourceName, replace, changes: changes ?? [] }
+function alterationOf(wanted: WantedResource, owner: string | undefined): ConfigAlteration {
+  const { resourceType, resourceName: name, changes, replace } = wanted
+  const alteration = { resource: RESOURCE_OF.get(resourceType)!, name, replace, changes: changes ?? [] }
+  return owner === undefined ? alteration : { ...alteration, owner }
 }
 
 function invalid(message: string): ItemOutcome {

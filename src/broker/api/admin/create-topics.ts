@@ -62,10 +62,11 @@ export function createTopicsHandler(ports: AdminPorts): Handler<'CreateTopics'> 
       response.topics.push(refused(name, ERROR_CODES.THROTTLING_QUOTA_EXCEEDED, null))
     const deadlineMs = ports.environment.monotonicMs() + timeoutMs
     const turn = new Turn(ports.environment)
+    const owner = ports.ownerOf?.(context.connection)
     for (let from = 0; from < granted.length; from += TOPICS_AT_ONCE) {
       if (from > 0 && turn.isOver) await turn.next()
       const part = granted.slice(from, from + TOPICS_AT_ONCE)
-      response.topics.push(...(await createPart(ports, part, validateOnly, deadlineMs)))
+      response.topics.push(...(await createPart(ports, part, validateOnly, deadlineMs, owner)))
       if (from + TOPICS_AT_ONCE > TOLD_TOPICS_MAX) withoutConfigs(response.topics)
     }
     return { ...response, throttleTimeMs }
@@ -88,9 +89,14 @@ async function createPart(
   topics: readonly CreateTopicsRequestTopic[],
   validateOnly: boolean,
   deadlineMs: number,
+  owner: string | undefined,
 ): Promise<readonly CreateTopicsResponseTopic[]> {
   const leftMs = (): number => Math.max(1, deadlineMs - ports.environment.monotonicMs())
-  const creation = ports.metadata.createTopics(topics.map(creationOf), validateOnly)
+  const creations = topics.map((topic) => ({
+    ...creationOf(topic),
+    ...(owner === undefined ? {} : { owner }),
+  }))
+  const creation = ports.metadata.createTopics(creations, validateOnly)
   const outcome = await within(ports.environment, leftMs(), creation, TIMED_OUT)
   if ('refused' in outcome) return topics.map(({ name }) => refused(name, refusalCode(outcome.refused), null))
   const entries = new TopicConfigEntries(ports.options, ports.metadata.image.dynamicConfigs)

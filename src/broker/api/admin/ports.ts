@@ -1,3 +1,4 @@
+import type { Caller } from '../../../base/access.ts'
 import type { Environment } from '../../../base/environment.ts'
 import type { HealthReport } from '../../../base/health-report.ts'
 import type { Uuid } from '../../../base/uuid.ts'
@@ -78,6 +79,8 @@ export interface AdminPorts {
   ) => Promise<string | null>
   /** Lets the services prepare for config changes. Resolves to false if they cannot now; then submit none of the changes. */
   readonly prepareAlterations: (alterations: readonly ConfigAlteration[]) => Promise<boolean>
+  /** Returns the owner, in JSON, of the service configs that a client sets. Undefined if there is none to store. */
+  readonly ownerOf?: (caller: Caller) => string | undefined
   readonly quotas: ClientQuotas
   readonly resolveHost: ResolveHost
 }

@@ -112,12 +112,12 @@ function resultOf(
 
 /** The first offset of each partition; null: one can't be asked now. */
 async function startsOf(
-  { topicId, partitionCount }: SourceTopic,
+  { topicId, partitionCount, owner }: SourceTopic,
   topics: SourceTopics,
 ): Promise<readonly number[] | null> {
   const starts: number[] = []
   for (let partition = 0; partition < partitionCount; partition++) {
-    const page = await topics.read({ topicId, partition }, Number.MAX_SAFE_INTEGER)
+    const page = await topics.read({ topicId, partition }, Number.MAX_SAFE_INTEGER, () => [owner])
     if (page === null) return null
     starts.push(page.startOffset)
   }
@@ -128,7 +128,7 @@ async function startsOf(
 async function* addRecords(
   plans: ReadonlyMap<string, Plan>,
   topics: SourceTopics,
-  { topicId }: SourceTopic,
+  { topicId, owner }: SourceTopic,
   partition: number,
 ): AsyncGenerator<null, void, undefined> {
   let offset = Number.MAX_SAFE_INTEGER
@@ -138,7 +138,7 @@ async function* addRecords(
     end = Math.max(end, until[partition] ?? 0)
   }
   for (let pages = 1; offset < end; pages++) {
-    const page = await topics.read({ topicId, partition }, offset)
+    const page = await topics.read({ topicId, partition }, offset, () => [owner])
     // Retention may have been faster.
     const seenFrom = page === null ? end : page.startOffset
     if (seenFrom > offset)

@@ -13,7 +13,7 @@ import {
   type WorkedRun,
   wakeOf,
 } from '../run-book.ts'
-import { effectTo, letterOf } from '../run-effect.ts'
+import { denialOfSchedule, effectTo, letterOf } from '../run-effect.ts'
 import { runRecord } from '../run-record.ts'
 import { begun, releasedBy } from './overlap.ts'
 import type { Ask, WorkCommand, WorkReply } from './work-command.ts'
@@ -257,12 +257,12 @@ export class WorkDesk {
   ): Decision {
     this.#givenBy.delete(run.id)
     const schedule = scheduleOf(run.id)
-    const { definition } = this.#schedules.get(schedule)!
+    const held = this.#schedules.get(schedule)!
     const work = { ...run.work, retryMs: null, endedMs: now.wallMs, error }
     const next = releasedBy(this.#book.of(schedule).filter(({ id }) => id !== run.id))
     const { events, timers = [], effects = [] } = next === undefined ? NOTHING : this.#open(next, now)
     const over: WorkedRun = { ...run, state, work }
-    const letter = state === 'failed' ? letterOf(definition, over, now) : null
+    const letter = state === 'failed' ? letterOf(held, over, now) : null
     return {
       events: [ran(over), ...events],
       timers: [noLease(run), ...timers],
@@ -280,14 +280,16 @@ export class WorkDesk {
   /** Has workers have a run: those who ask for it, or whoever reads the record that is written of it. */
   #offered(run: WorkedRun, now: SystemNow): Decision {
     const schedule = scheduleOf(run.id)
-    const { target } = this.#schedules.get(schedule)!.definition
+    const held = this.#schedules.get(schedule)!
+    const { target } = held.definition
     const { topic, worker = '', lease_ms: leaseMs = LEASE_MS } = target
     const work = { ...run.work, worker, retryMs: null }
-    if (topic === undefined)
+    const denial = denialOfSchedule(held, now.denialOf)
+    if (topic === undefined && denial === null)
       return { events: [ran({ ...run, state: 'available', work })], timers: this.#offer(worker) }
     const [attempt, token] = [work.attempt + 1, this.#book.lastToken + 1]
     const told = { 'run-attempt': String(attempt), 'run-token': String(token) }
-    const effect = effectTo(topic, runRecord(target, schedule, run, told), now)
+    const effect = denial ?? effectTo(topic!, runRecord(target, schedule, run, told), held.owner, now)
     if (typeof effect === 'string') {
       const later = { ...work, retryMs: now.wallMs + TOPIC_MS, error: effect }
       return { events: [ran({ ...run, state: 'retrying', work: later })] }

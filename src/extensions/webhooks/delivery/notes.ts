@@ -1,10 +1,12 @@
 import type { Environment } from '../../../base/environment.ts'
 import { isRefused, type Refused } from '../../../machine/answers.ts'
+import { type Actor, SERVICE } from '../../../machine/system/service-access.ts'
 import type { EffectRecord, PartitionId } from '../../../machine/system/system-machine.ts'
 import { type Attempt, attemptRecord, breakerRecord, missedRecord } from '../attempt-record.ts'
 import type { Cursor, Move } from '../cursor.ts'
 import { deadLetter } from '../dead-letter.ts'
 import { letterTopic } from '../dead-letter-topic.ts'
+import { topicsOf } from '../definition.ts'
 import type { WebhookBook } from '../webhook-book.ts'
 import type { HaltReason, Letter, Progress, Webhook, WebhookReply } from '../webhook-command.ts'
 import type { SourceScans } from './source-scans.ts'
@@ -15,7 +17,8 @@ interface NotePorts {
   /** Whether the machine has taken it shows at once, whether that is committed when the promise resolves. */
   submit(progress: Progress): { readonly isDecided: boolean; readonly reply: Promise<WebhookReply | Refused> }
   /** Has a topic made. */
-  makeTopic(name: string): void
+  makeTopic(name: string, actor: Actor): void
+  mayWrite(letter: Letter): boolean
   cursorOf(track: Track): Cursor | undefined
   /** The offset before which the machine has seen a partition, for all that are not apart. */
   seenOf(source: PartitionId): number
@@ -33,7 +36,7 @@ interface NotePorts {
 
 interface OwedLetter {
   readonly track: Track
-  readonly letter: Letter
+  letter: Letter
   /** The attempt after which it was given up: told with it, and not before, since until then it may be tried again. */
   readonly told: EffectRecord
   readonly byteLength: number
@@ -166,12 +169,12 @@ export class Notes {
     const told = attemptRecord(delivery, attempt)
     const byteLength = bytesOf(record) + bytesOf(told)
     this.#ports.counts.dead++
-    if (byteLength > LETTER_BYTES_MAX) {
+    // A webhook that no longer has the topic may belong to a user who cannot read it.
+    if (byteLength > LETTER_BYTES_MAX || !topicsOf(webhook.definition).includes(track.topic)) {
       this.#tell(told)
       noted()
     } else {
-      const letter = { topic: letterTopic(webhook.definition, track.topic), record, origin: track.source }
-      this.#pending.letters.push({ track, letter, told, byteLength, noted })
+      this.#pending.letters.push({ track, letter: letterOf(track, record), told, byteLength, noted })
     }
     this.#begin()
   }
@@ -240,7 +243,7 @@ export class Notes {
     this.#underWayBytes = 0
     this.#isNoting = false
     if (!isRefused(reply) && reply.kind === 'missing')
-      for (const topic of reply.topics) this.#ports.makeTopic(topic)
+      for (const topic of reply.topics) this.#ports.makeTopic(topic, SERVICE)
     if (!isDecided) this.#begin(AGAIN_MS)
     else if (this.#hasMore || this.#isSeenDue) this.#begin()
     if (wasFull && !this.isFull) this.#ports.onRoom()
@@ -250,10 +253,14 @@ export class Notes {
     const { told, letters, halts, failing, dropped, forgotten } = this.#pending
     const count =
       this.#changed.size + told.length + halts.size + failing.size + dropped.length + forgotten.length
-    return count > 0 || letters.some(({ letter: { topic } }) => this.#ports.hasTopic(topic))
+    return count > 0 || letters.some(({ letter }) => this.#isWritable(letter))
   }
 
-  /** Takes what one command can note. Letters wait for their topics. */
+  #isWritable(letter: Letter): boolean {
+    return this.#ports.hasTopic(letter.topic) && this.#ports.mayWrite(letter)
+  }
+
+  /** Takes what one command can note. Letters wait until their topics exist and their owners may write to them. */
   #take(): Taken {
     const { told, letters, dropped, ...others } = this.#pending
     const taken: OwedLetter[] = []
@@ -262,9 +269,17 @@ export class Notes {
     let byteLength = 0
     let isFull = false
     for (const owed of letters) {
-      const { track, letter } = owed
-      const hasTopic = this.#ports.hasTopic(letter.topic)
-      if (!hasTopic) this.#ports.makeTopic(letter.topic)
+      const { track } = owed
+      if (!this.#ports.mayWrite(owed.letter)) {
+        if (track.isGone) {
+          owed.noted()
+          continue
+        }
+        // Another user may have taken over the webhook.
+        owed.letter = letterOf(track, owed.letter.record)
+      }
+      const hasTopic = this.#isWritable(owed.letter)
+      if (!hasTopic) this.#ports.makeTopic(owed.letter.topic, owed.letter.owner)
       const withMove = owed.byteLength + (tracks.has(track) ? 0 : track.freshCount * OPEN_BYTES)
       // None overtakes another one.
       isFull ||= hasTopic && taken.length > 0 && byteLength + withMove > LETTERS_BYTES_MAX
@@ -334,6 +349,10 @@ export class Notes {
       forgotten: [...taken.forgotten, ...since.forgotten],
     }
   }
+}
+
+function letterOf({ outlet: { webhook }, topic, source }: Track, record: EffectRecord): Letter {
+  return { topic: letterTopic(webhook.definition, topic), record, origin: source, owner: webhook.owner }
 }
 
 function nothingPending(): Pending {

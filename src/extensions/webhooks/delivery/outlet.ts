@@ -38,6 +38,8 @@ interface OutletPorts {
   readonly notes: Notes
   readonly records: HeldRecords
   readonly turns: SendingTurns
+  /** Whether the webhook's owner lacks a permission at this moment. */
+  isDenied(webhook: Webhook): boolean
 }
 
 /** An attempt that has its outcome, before it is known what becomes of the record. */
@@ -230,6 +232,7 @@ export class Outlet {
   pump(): void {
     const { notes, records, turns } = this.#ports
     while (!this.#isClosed && this.#webhook.halt === null && !notes.isFull) {
+      if (this.#ports.isDenied(this.#webhook)) break
       const delivery = this.#next()
       if (delivery === undefined) break
       const waitMs = this.#receiver.waitMs(this.#sending, this.#retrying)

@@ -1,13 +1,15 @@
 import type { Environment } from '../../../base/environment.ts'
 import type { Uuid } from '../../../base/uuid.ts'
+import type { GuardedLookups } from '../../../machine/system/guarded-topics.ts'
 import { partitionKey } from '../../../machine/system/outbox.ts'
-import type { RecordLookups } from '../../../machine/system/record-lookups.ts'
 import type { PartitionId, SourceRecord } from '../../../machine/system/system-machine.ts'
-import type { Delivery } from './track.ts'
+import type { Delivery, Track } from './track.ts'
 
 interface Wanted {
   readonly source: PartitionId
   readonly waiters: Map<number, ((record: SourceRecord | null) => void)[]>
+  /** The tracks that have requested records. */
+  readonly tracks: Set<Track>
   isReading: boolean
 }
 
@@ -16,12 +18,12 @@ const AGAIN_MS = 200
 
 /** Reads records again whose deliveries go on after a pause, those of one partition together. */
 export class RecordLoader {
-  readonly #lookups: RecordLookups
+  readonly #lookups: GuardedLookups
   readonly #environment: Environment
   readonly #wanted = new Map<string, Wanted>()
   #isClosed = false
 
-  constructor(lookups: RecordLookups, environment: Environment) {
+  constructor(lookups: GuardedLookups, environment: Environment) {
     this.#lookups = lookups
     this.#environment = environment
   }
@@ -32,17 +34,20 @@ export class RecordLoader {
 
   /** A topic is gone: so are its records. */
   forget(topicId: Uuid): void {
-    for (const { source, waiters } of this.#wanted.values()) {
-      if (source.topicId !== topicId) continue
-      for (const resolvers of waiters.values()) for (const resolve of resolvers) resolve(null)
-      waiters.clear()
-    }
+    for (const { source, waiters } of this.#wanted.values()) if (source.topicId === topicId) release(waiters)
   }
 
   /** Resolves when the record could be read; null: it is gone for good. */
-  load({ track: { source }, offset }: Delivery): Promise<SourceRecord | null> {
+  load({ track, offset }: Delivery): Promise<SourceRecord | null> {
+    const { source } = track
     const key = partitionKey(source)
-    const wanted = this.#wanted.get(key) ?? { source, waiters: new Map(), isReading: false }
+    const wanted = this.#wanted.get(key) ?? {
+      source,
+      waiters: new Map(),
+      tracks: new Set(),
+      isReading: false,
+    }
+    wanted.tracks.add(track)
     this.#wanted.set(key, wanted)
     return new Promise((resolve) => {
       const waiters = wanted.waiters.get(offset)
@@ -54,11 +59,14 @@ export class RecordLoader {
     })
   }
 
-  async #read(key: string, { source, waiters }: Wanted): Promise<void> {
+  async #read(key: string, { source, waiters, tracks }: Wanted): Promise<void> {
+    const readers = () => Array.from(tracks, (track) => track.reader)
     while (waiters.size > 0 && !this.#isClosed) {
       const offsets = [...waiters.keys()].sort((one, other) => one - other).slice(0, OFFSETS_MAX)
-      const found = await this.#lookups.find(source, offsets)
+      const found = await this.#lookups.find(source, offsets, readers)
       if (found === null) {
+        // The lookup would be denied forever if it is only for webhooks that were deleted while they were paused.
+        if ([...tracks].every((track) => track.isGone)) release(waiters)
         await new Promise<void>((resolve) => this.#environment.setTimer(AGAIN_MS, resolve))
         continue
       }
@@ -72,4 +80,9 @@ export class RecordLoader {
     }
     this.#wanted.delete(key)
   }
+}
+
+function release(waiters: Wanted['waiters']): void {
+  for (const resolvers of waiters.values()) for (const resolve of resolvers) resolve(null)
+  waiters.clear()
 }

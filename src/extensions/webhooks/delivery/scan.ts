@@ -1,5 +1,6 @@
 import type { Environment, Timer } from '../../../base/environment.ts'
 import { Turn } from '../../../base/turn.ts'
+import type { Actor } from '../../../machine/system/service-access.ts'
 import type { SourcePage, SourceTopics } from '../../../machine/system/source-topics.ts'
 import type { PartitionId, SourceRecord } from '../../../machine/system/system-machine.ts'
 import { WEBHOOK_HEADER } from '../../../protocol/webhook-calls.ts'
@@ -109,7 +110,7 @@ export class Scan {
       const { position } = this
       // From now on it never goes back: it would wait for more where there is enough.
       this.#hasBegun = true
-      const page = await this.#ports.sourceTopics.follow(this.source, position)
+      const page = await this.#ports.sourceTopics.follow(this.source, position, () => this.#readers())
       // Whoever has joined meanwhile may have none.
       await this.#untilRoom()
       if (this.#isClosed) break
@@ -118,6 +119,10 @@ export class Scan {
       if (turn.isOver) await turn.next()
     }
     this.#isRunning = false
+  }
+
+  *#readers(): Iterable<Actor> {
+    for (const track of this.audience.tracks()) yield track.reader
   }
 
   /** Offers a page of records. Where many look at each, others are let in between, and what joins or leaves then does so at `position`. */

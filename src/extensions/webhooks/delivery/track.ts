@@ -1,5 +1,7 @@
 import type { Environment } from '../../../base/environment.ts'
+import { type Actor, SERVICE } from '../../../machine/system/service-access.ts'
 import type { PartitionId, SourceRecord } from '../../../machine/system/system-machine.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../protocol/webhook-calls.ts'
 import type { Choice } from '../choice/choice.ts'
 import type { Cursor, Move } from '../cursor.ts'
 import type { Webhook } from '../webhook-command.ts'
@@ -125,6 +127,11 @@ export class Track {
     this.until = cursor.until
     this.isApart = cursor.isApart
     this.#position = position
+  }
+
+  /** On whose behalf the partition is read. The scheduler has already authorized the calls that it writes. */
+  get reader(): Actor {
+    return this.topic === WEBHOOK_CALLS_TOPIC ? SERVICE : this.outlet.webhook.owner
   }
 
   /** All before it were offered to the webhook. */

@@ -5,6 +5,7 @@ import { ManualEnvironment } from '../../../base/environment.ts'
 import { Keyring } from '../../../base/keyring.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import type { Uuid } from '../../../base/uuid.ts'
+import { OPEN_ACCESS } from '../../../machine/system/service-access.ts'
 import type { SourceTopic } from '../../../machine/system/source-topics.ts'
 import { deadLetter } from '../dead-letter.ts'
 import { WebhookMachine } from '../machine.ts'
@@ -46,6 +47,7 @@ it.each<[string, SourceTopic | null, boolean, boolean]>([
   const worker = new WebhookWorker(machine.book, {
     ...{ submit, environment, logger: silentLogger, sender: {} as never },
     keyring: new Keyring(),
+    access: OPEN_ACCESS,
     sourceTopics: {
       find: () => topic,
       passBarrier,
@@ -71,7 +73,7 @@ it('keeps a dead letter whose topic was deleted for the next topic of that name'
   const records = [deadLetter(record, 'hook', { status: 500 } as never)]
   const successor = { topicId: 'topic of letters' as Uuid, partition: 0 }
   const returned = { target: source, records }
-  expect(machine.undeliverable(returned, systemNow(0, null)).missingTopic).toBe('orders.dlq')
+  expect(machine.undeliverable(returned, systemNow(0, null)).missingTopic?.name).toBe('orders.dlq')
   expect(machine.undeliverable(returned, systemNow(0, successor)).effects).toEqual([
     { target: successor, records },
   ])

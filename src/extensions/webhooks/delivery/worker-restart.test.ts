@@ -6,6 +6,7 @@ import { Keyring } from '../../../base/keyring.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { partitionKey } from '../../../machine/system/outbox.ts'
+import { OPEN_ACCESS } from '../../../machine/system/service-access.ts'
 import type { PartitionId, SourceRecord } from '../../../machine/system/system-machine.ts'
 import type { Definition } from '../definition.ts'
 import { WebhookBook } from '../webhook-book.ts'
@@ -49,6 +50,7 @@ function workerOf(
 ): WebhookWorker {
   return new WebhookWorker(book, {
     submit: () => new Promise(() => {}),
+    access: OPEN_ACCESS,
     sourceTopics: {
       find: (name) => (name === TOPIC ? { topicId: SOURCE.topicId, partitionCount: 1 } : null),
       follow: () => new Promise(() => {}),

@@ -1,11 +1,13 @@
 import type { Timer } from '../../../base/environment.ts'
 import type { PendingRequest } from '../../../base/http-sender.ts'
+import { Turn } from '../../../base/turn.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { partitionKey } from '../../../machine/system/outbox.ts'
 import type { SourceTopic } from '../../../machine/system/source-topics.ts'
 import type { PartitionId } from '../../../machine/system/system-machine.ts'
 import type { SystemWorker, WorkerSurroundings } from '../../../machine/system/system-worker.ts'
 import { topicsOf } from '../definition.ts'
+import { denialOfWebhook } from '../rights.ts'
 import type { HeldWebhook, WebhookBook } from '../webhook-book.ts'
 import type { Webhook, WebhookCommand, WebhookReply } from '../webhook-command.ts'
 import { HeldRecords } from './held-records.ts'
@@ -60,6 +62,8 @@ export class WebhookWorker implements SystemWorker {
   /** Topics that a read barrier has confirmed as deleted, while their cursors are being dropped. */
   #deletedTopics = new Set<Uuid>()
   #isConfirming = false
+  /** The version of the permissions against which the webhooks were last checked. */
+  #accessVersion: number
   /** The webhooks that come now are new: those that there were are served. */
   #hasBegun = false
   #isClosed = false
@@ -67,6 +71,7 @@ export class WebhookWorker implements SystemWorker {
   constructor(book: WebhookBook, around: WorkerSurroundings<WebhookCommand, WebhookReply>) {
     this.#book = book
     this.#around = around
+    this.#accessVersion = around.access.version
     const { environment, lookups, sourceTopics } = around
     this.#loader = new RecordLoader(lookups, environment)
     this.#turns = new SendingTurns(environment)
@@ -78,7 +83,8 @@ export class WebhookWorker implements SystemWorker {
         return { isDecided: book.hasNoted, reply }
       },
       environment,
-      makeTopic: (name) => lookups.makeTopic(name),
+      makeTopic: (name, actor) => lookups.makeTopic(name, actor),
+      mayWrite: ({ owner, topic }) => around.access.mayWrite(owner, topic),
       hasTopic: (name) => sourceTopics.find(name) !== null,
       cursorOf: ({ outlet, name }) => book.get(outlet.id)?.cursors.get(name),
       seenOf: (source) => book.seenOf(source) ?? 0,
@@ -122,10 +128,34 @@ export class WebhookWorker implements SystemWorker {
   #look(): void {
     for (const name of this.#topics.keys()) this.#find(name)
     if (this.#unknownTopics.size > 0 && !this.#isConfirming) void this.#confirmDeletions()
+    if (this.#accessVersion !== this.#around.access.version) void this.#checkPermissions()
     this.#lookAtChanged()
     if (this.#mayHaveLeft) this.#forgetUnread()
     this.#notes.look()
     this.#timer = this.#around.environment.setTimer(LOOK_MS, () => this.#look())
+  }
+
+  /** Pauses and resumes webhooks after permissions have changed. Outlets stop sending at once, without waiting for this. */
+  async #checkPermissions(): Promise<void> {
+    this.#accessVersion = this.#around.access.version
+    const turn = new Turn(this.#around.environment)
+    for (const [id, { held, outlet }] of this.#served) {
+      if (this.#isClosed) return
+      if (this.#isDenied(held.webhook) === this.#book.denied.has(id)) outlet.pump()
+      else this.#heard(id)
+      if (turn.isOver) await turn.next()
+    }
+  }
+
+  readonly #isDenied = (webhook: Webhook): boolean =>
+    denialOfWebhook(webhook, this.#around.access.denialOf) !== null
+
+  /** Returns the webhook as its outlet sees it: paused while its owner lacks a permission. */
+  #effective(webhook: Webhook): Webhook {
+    const isDenied = this.#isDenied(webhook)
+    if (isDenied) this.#book.denied.add(webhook.id)
+    else this.#book.denied.delete(webhook.id)
+    return isDenied ? { ...webhook, halt: webhook.halt ?? { reason: 'paused', atMs: 0 } } : webhook
   }
 
   /** Drops the cursors of unknown topics once current metadata shows that the topics were deleted. */
@@ -206,7 +236,11 @@ export class WebhookWorker implements SystemWorker {
   #end(id: string): void {
     const served = this.#served.get(id)
     if (served === undefined) return
-    for (const track of served.tracks.values()) track.scan?.leave(track)
+    for (const track of served.tracks.values()) {
+      track.scan?.leave(track)
+      track.isGone = true
+    }
+    this.#book.denied.delete(id)
     served.outlet.close()
     this.#served.delete(id)
     this.#notes.end(id)
@@ -231,7 +265,6 @@ export class WebhookWorker implements SystemWorker {
     this.#served.set(id, served)
     const { outlet, tracks } = served
     const formerChoice = outlet.choice
-    outlet.update(held.webhook)
     const wanted = this.#sourcesOf(held)
     for (const [name, track] of tracks) {
       if (wanted.has(name)) continue
@@ -239,6 +272,8 @@ export class WebhookWorker implements SystemWorker {
       outlet.leave(track)
       tracks.delete(name)
     }
+    // Only now: the new URL may belong to an owner who cannot read the topics that were removed.
+    outlet.update(this.#effective(held.webhook))
     for (const [name, { source }] of held.cursors)
       if (!wanted.has(name) && this.#isObsolete(held.webhook, source)) this.#notes.drop(id, name)
     for (const [name, place] of wanted)
@@ -265,6 +300,7 @@ export class WebhookWorker implements SystemWorker {
       notes: this.#notes,
       records: this.#records,
       turns: this.#turns,
+      isDenied: this.#isDenied,
     })
     outlet.onRoom = () => {
       for (const { scan } of this.#served.get(webhook.id)?.tracks.values() ?? []) scan?.wake()
