@@ -171,6 +171,7 @@ export class LogBatches {
     let segment = this.segments.active
     if (segment.shouldRoll(batch, this.config)) segment = this.roll(this.#endOffset)
     const position = segment.add(batch, 0, this.config.indexIntervalBytes)
+    segment.recentBytes += batch.length
     this.#endOffset = segment.endOffset
     this.snapshots.bytesSince += batch.length
     this.appender.enqueue(batch, segment, position, this.#endOffset)

@@ -18,6 +18,14 @@ import { BoundaryRing } from './boundary-ring.ts'
 import { bytesRead, emptyRead, type LogRead, OUT_OF_RANGE, regionRead } from './log-read.ts'
 import { checkComplete } from './missing-records.ts'
 import { OffsetOrder } from './offset-order.ts'
+import {
+  type Boundary,
+  type EndSearch,
+  type FoundBatch,
+  findIndexedEnd,
+  findVerifiedEnd,
+  LOOKUP_CHUNK_BYTES,
+} from './read-end.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentCache } from './segment-cache.ts'
 import type { OffsetIndex } from './sparse-index.ts'
@@ -27,8 +35,6 @@ import { readBatch, unpackedForLoop } from './whole-batch.ts'
 /** The most bytes in memory that go out from there; beyond it sendfile from the page cache is cheaper. */
 const SLICED_BYTES_MAX = 65536
 const SLICES_MAX = 64
-/** Bytes that are looked at around an index entry: its interval and a batch of ordinary size. */
-const LOOKUP_CHUNK_BYTES = 16384
 /** The most bytes that are read ahead of an answer, but for one batch, of a file that the disk did not give once. */
 const SUSPECT_BYTES_MAX = 1048576
 
@@ -80,6 +86,11 @@ export class LogReader {
   /** Boundaries may have changed: the log was cut. */
   forget(): void {
     this.#ring.clear()
+  }
+
+  /** Makes later reads verify the offsets of all batches written so far. See `findVerifiedEnd`. */
+  expireRecentWrites(): void {
+    for (const segment of this.#segments) segment.recentBytes = 0
   }
 
   /** `skips`: the batches that the answer does not begin with. */
@@ -142,7 +153,7 @@ export class LogReader {
     const { shared, isSuspect } = segment.file
     if (offsetIndex === null || shared === null || isSuspect) return null
     const start = this.#knownStart(segment, offsetIndex, fromOffset)
-    if (start < 0) return null
+    if (start < 0 || !segment.isRecent(start)) return null
     this.#touch(segment)
     const limitPosition = this.#knownLimit(segment, offsetIndex, limit)
     if (limitPosition > start && limitPosition - start <= maxBytes) {
@@ -235,7 +246,8 @@ export class LogReader {
       this.#ring.remember(segment, found.endOffset, found.position + found.byteLength)
       return this.#lend(segment, shared, found, found.position + found.byteLength, found.endOffset)
     }
-    const end = await this.#findEnd(segment, shared, found, found.position + bytesMax, fileEnd, limit)
+    const search = { first: found, positionMax: found.position + bytesMax, fileEnd, limit }
+    const end = await this.#findEnd(segment, shared, search)
     this.#ring.remember(segment, found.baseOffset, found.position)
     this.#ring.remember(segment, end.offset, end.position)
     return this.#lend(segment, shared, found, end.position, end.offset)
@@ -307,51 +319,14 @@ export class LogReader {
   }
 
   /** The last batch boundary up to `positionMax` and `limit`, at least behind `first`. */
-  async #findEnd(
-    segment: Segment,
-    shared: SharedFile,
-    first: FoundBatch,
-    positionMax: number,
-    fileEnd: number,
-    limit: number,
-  ): Promise<{ offset: number; position: number }> {
-    const end = { offset: first.endOffset, position: first.position + first.byteLength }
+  #findEnd(segment: Segment, shared: SharedFile, search: EndSearch): Boundary | Promise<Boundary> {
+    const { first, positionMax, limit } = search
+    if (!segment.isRecent(first.position))
+      return findVerifiedEnd(segment, shared.file, search, this.#log.cleanedEnd !== null)
     const known = segment.offsetIndex === null ? -1 : this.#knownLimit(segment, segment.offsetIndex, limit)
-    if (known > first.position && known <= positionMax) {
+    if (known > first.position && known <= positionMax)
       return { offset: Math.min(limit, segment.endOffset), position: known }
-    }
-    const index = segment.offsetIndex
-    const entry = Math.min(
-      index?.floorByPosition(positionMax) ?? -1,
-      index?.floorByOffset(limit - 1 - segment.baseOffset) ?? -1,
-    )
-    const entryPosition = entry < 0 ? -1 : index!.positionAt(entry)
-    const order = new OffsetOrder(segment, first.endOffset)
-    const walk = walkHeaders(
-      shared.file,
-      segment.logPath,
-      Math.max(end.position, entryPosition),
-      fileEnd,
-      (buffer, at, position) => {
-        order.check(buffer, at, position)
-        if (position === entryPosition) {
-          end.offset = batchBaseOffset(buffer, at)
-          end.position = position
-          index!.learnBase(entry, end.offset - segment.baseOffset)
-        }
-        const behind = position + batchBytes(buffer, at)
-        if (behind > positionMax || batchNextOffset(buffer, at) > limit) return false
-        end.offset = batchNextOffset(buffer, at)
-        end.position = behind
-        return true
-      },
-      LOOKUP_CHUNK_BYTES,
-    )
-    // What lies before the break is given; whoever reads on to it is told.
-    await walk.catch((error: unknown) => {
-      if (!isUnreadable(error)) throw error
-    })
-    return end
+    return findIndexedEnd(segment, shared.file, search)
   }
 
   /** Position of the batch that holds `offset`, or of the first behind it; the end where there is none. */
@@ -487,10 +462,3 @@ const isEmptied: BatchFilter = (buffer, at) =>
  */
 export const isFilling: BatchFilter = (buffer, at, offset) =>
   isEmptied(buffer, at, offset) && (batchProducerId(buffer, at) < 0 || batchBaseOffset(buffer, at) < offset)
-
-interface FoundBatch {
-  readonly position: number
-  readonly byteLength: number
-  readonly baseOffset: number
-  readonly endOffset: number
-}

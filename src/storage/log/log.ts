@@ -376,7 +376,8 @@ export class Log {
 
   /** Deletes what retention lets go, below the high watermark and `neededFrom`. Resolves to the number of segments. */
   async applyRetention(nowMs: number, neededFrom = Number.POSITIVE_INFINITY): Promise<number> {
-    const { segments, isCutting } = this.batches
+    const { segments, isCutting, reader } = this.batches
+    reader.expireRecentWrites()
     if (isCutting || this.refusal() === 'failed' || this.#isClosed || this.damage !== null) return 0
     // The log starts within an unstored batch. Waiting for it on a full disk would block the retention of all logs.
     if (this.startOffset > this.durableEndOffset) return 0
@@ -386,11 +387,9 @@ export class Log {
     const expired = this.#countExpired(nowMs, Math.min(this.highWatermark, neededFrom))
     if (expired === 0) return this.advanceStartTo(this.startOffset)
     let startOffset = segments.list[Math.min(expired, before - 1)]!.baseOffset
-    if (expired === before) {
-      const { endOffset } = this
-      // Without room for another segment the last one stays; those before it go, and make some.
-      if (await this.beginSegment()) startOffset = endOffset
-    }
+    const { endOffset } = this
+    // If the disk is too full for a new segment, the last one stays, and deleting the others frees space.
+    if (expired === before && (await this.beginSegment())) startOffset = endOffset
     return this.#isClosed ? 0 : this.advanceStartTo(startOffset)
   }
 

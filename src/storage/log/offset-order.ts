@@ -10,23 +10,20 @@ import type { Segment } from './segment.ts'
 export class OffsetOrder {
   readonly #segment: Segment
   #lastMin: number
+  #baseMin: number
 
   /** `lastMin`: what the last offset of the next batch is, at least. */
   constructor(segment: Segment, lastMin: number) {
     this.#segment = segment
     this.#lastMin = lastMin
+    this.#baseMin = segment.baseOffset
   }
 
   /** Throws StorageError `corrupt`. */
   check(buffer: Buffer, at: number, position: number): void {
     const base = batchBaseOffset(buffer, at)
     const last = batchLastOffset(buffer, at)
-    if (
-      last < this.#lastMin ||
-      base > last ||
-      last >= this.#segment.endOffset ||
-      base < this.#segment.baseOffset
-    )
+    if (last < this.#lastMin || base > last || last >= this.#segment.endOffset || base < this.#baseMin)
       throw new StorageError(
         'corrupt',
         this.#segment.logPath,
@@ -36,5 +33,6 @@ export class OffsetOrder {
         },
       )
     this.#lastMin = last + 1
+    this.#baseMin = last + 1
   }
 }

@@ -43,6 +43,8 @@ export class Segment {
   /** The first offset of the records that the file has lost, up to `endOffset`; null if it has lost none. */
   missingFrom: number | null = null
   byteLength = 0
+  /** Bytes appended since the last retention check. They have had too little time to be corrupted on disk. */
+  recentBytes = 0
   /** The offset behind the last batch. */
   endOffset: number
   maxTimestamp = NO_TIMESTAMP
@@ -118,6 +120,11 @@ export class Segment {
   /** Whether the file has been made. */
   get isOnDisk(): boolean {
     return this.file.isOnDisk
+  }
+
+  /** Whether `position` lies within the last `recentBytes` of the file. */
+  isRecent(position: number): boolean {
+    return position >= this.byteLength - this.recentBytes
   }
 
   /** Whether `batch` belongs into a new segment: by size, age, full index, or an offset too far from the base. */
