@@ -188,7 +188,8 @@ test('replicas of a compacted log that are all corrupt in different places repai
 })
 
 test('a file of a log that somebody has removed comes back from the other replicas when it is read', async () => {
-  const { leader, bytes } = await filled({})
+  // The scrubber could open the file first, and an open file stays readable after it is unlinked.
+  const { leader, bytes } = await filled({ 'log.scrub.interval.ms': '-1' })
   const { broker } = cluster.members.find((member) => member !== leader)!
   // Nothing of it is in memory then.
   await cluster.done(broker.restartInPlace())
