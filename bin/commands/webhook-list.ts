@@ -51,6 +51,7 @@ async function webhookList(
 
 function statusText({ state }: ShownWebhook): string {
   if (state.reason === 'unauthorized') return `paused (${state.blocked_reason})`
+  if (state.reason === 'secrets_unavailable') return 'paused (its secrets cannot be decrypted)'
   if (state.status === 'disabled') return `disabled (${state.reason})`
   return state.status === 'active' && state.failing_since !== null ? 'failing' : state.status
 }

@@ -76,7 +76,7 @@ export const webhookSettings: Target = {
     tried.set('given', Buffer.from(JSON.stringify(given)))
     if (!hasShape(given)) return 'another shape'
     const { secret = null, ...rest } = given as unknown as GivenWebhook
-    const definition = definitionIn(rest as GivenWebhook, null)
+    const definition = definitionIn(rest as GivenWebhook)
     const problem = definitionProblem(definition, secret, null)
     if (problem !== null) {
       promised(problem.length > 10 && problem.length < 2_500, 'whoever is refused is told why')

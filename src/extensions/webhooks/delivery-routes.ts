@@ -2,6 +2,7 @@ import { type HttpAnswer, type HttpRequest, type HttpRoute, jsonAnswer } from '.
 import { TIME_FORM, timeOf } from '../../base/time-text.ts'
 import { isRefused } from '../../machine/answers.ts'
 import { AttemptLog, type ToldEvent } from './attempt-log.ts'
+import { redactingSender } from './credentials.ts'
 import { ATTEMPTS, ATTEMPTS_QUERY, REPLAY, REPLAYED, TRIAL, TRIED } from './delivery-shapes.ts'
 import { faultIn, malformed, notReady, permittedIn, problemAnswer, shownIn } from './problem.ts'
 import { isByAttempts, type ReplayRequest, replaysOf } from './replays.ts'
@@ -63,7 +64,15 @@ async function test(webhooks: Webhooks, request: HttpRequest): Promise<HttpAnswe
   const reply = permittedIn(await webhooks.show(idOf(request)))
   if ('fault' in reply) return problemAnswer(reply)
   if (environment === null || sender === null) return problemAnswer(notReady())
-  const tried = await tryWebhook(reply.state.webhook, request.body as TrialRequest, { environment, sender })
+  const webhook = webhooks.cipher.decrypt(reply.state.webhook)
+  if (webhook === null)
+    return problemAnswer({
+      fault: 'secrets-unavailable',
+      detail:
+        'this broker does not have the secrets key that encrypted them: restore the key, or set the secrets again',
+    })
+  const ports = { environment, sender: redactingSender(sender, () => webhook.definition) }
+  const tried = await tryWebhook(webhook, request.body as TrialRequest, ports)
   return jsonAnswer(200, tried)
 }
 

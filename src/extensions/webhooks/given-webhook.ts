@@ -6,7 +6,6 @@ import type { Definition } from './definition.ts'
 import { secretProblem } from './message/secret.ts'
 import { type Mode, settingsProblem } from './message/settings.ts'
 import { tlsProblem } from './tls-problem.ts'
-import type { Webhook } from './webhook-command.ts'
 
 /** A webhook as clients send it: its name in the path or with it, and what they were shown beside. */
 export type GivenWebhook = ApiDefinition & {
@@ -18,39 +17,39 @@ export type GivenWebhook = ApiDefinition & {
 
 /** The most bytes of a definition as JSON. */
 const DEFINITION_BYTES_MAX = 100_000
+/** Each one is encrypted separately. */
+const URL_PARAMETERS_MAX = 50
 const TOPIC = /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,249}$/
 /** Begins the names of topics that the broker keeps for itself. */
 const INTERNAL = '__'
 
-/** The definition in what a client has sent. The key of a certificate is never shown: it is that of the former one, while the certificate is. */
-export function definitionIn(
-  { id: _, secret: _secret, secrets: _secrets, state: _state, ...fields }: GivenWebhook,
-  former: Webhook | null,
-): Definition {
-  const definition = fromApiNames(fields)
-  const { tls } = definition
-  const known = former?.definition.tls
-  const isKept = tls !== undefined && tls.key === undefined && tls.certificate !== undefined
-  if (!isKept || known?.key === undefined || known.certificate !== tls.certificate) return definition
-  // In the order of the former one: it is the same then.
-  const { certificate, key } = known
-  return { ...definition, tls: { certificate, key, ...tls } }
+/** The definition in a request, without the fields that are not stored in it. */
+export function definitionIn({
+  id: _,
+  secret: _secret,
+  secrets: _secrets,
+  state: _state,
+  ...fields
+}: GivenWebhook): Definition {
+  return fromApiNames(fields)
 }
 
 /** The first thing that is wrong with a webhook, in words for whoever gave it; null: nothing is, but perhaps its URL. */
 export function definitionProblem(
   definition: Definition,
   secret: string | null,
-  former: Webhook | null,
+  currentSecret: string | null,
 ): string | null {
   if (Buffer.byteLength(JSON.stringify(definition)) > DEFINITION_BYTES_MAX)
     return `webhook definition is too large: the limit is ${DEFINITION_BYTES_MAX} bytes of JSON`
+  if (definition.url.split('&').length > URL_PARAMETERS_MAX)
+    return `the webhook URL can have at most ${URL_PARAMETERS_MAX} query parameters`
   const choice = Choice.of(definition)
   return (
     topicsProblem(definition) ??
     (typeof choice === 'string' ? choice : null) ??
     settingsProblem(definition) ??
-    signingProblem(definition.mode ?? 'standard', secret, former) ??
+    signingProblem(definition.mode ?? 'standard', secret, currentSecret) ??
     rateProblem(definition) ??
     tlsProblem(definition.tls) ??
     handshakeProblem(definition)
@@ -78,10 +77,9 @@ function topicsProblem(definition: Definition): string | null {
 }
 
 /** Looks whether deliveries can be signed, by the secret that is given or by those that are there. */
-function signingProblem(mode: Mode, secret: string | null, former: Webhook | null): string | null {
+function signingProblem(mode: Mode, secret: string | null, currentSecret: string | null): string | null {
   if (secret !== null) return secretProblem(secret, mode)
-  const known = former?.secrets[0]?.secret
-  const isUnfit = mode !== 'raw' && known !== undefined && secretProblem(known, mode) !== null
+  const isUnfit = mode !== 'raw' && currentSecret !== null && secretProblem(currentSecret, mode) !== null
   return isUnfit
     ? `the webhook's current signing secret is not valid for mode ${mode}: set a new secret in the same request`
     : null

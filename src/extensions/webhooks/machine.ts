@@ -227,6 +227,7 @@ export class WebhookMachine
       webhook,
       status: this.book.statusOf(webhook.id),
       positions: this.#positionsOf(webhook.id),
+      ...(!this.book.canDecrypt(webhook) && { isUndecryptable: true }),
     }
     const reply = { kind: 'webhook', state, isNew, ...(secret === undefined ? {} : { secret }) } as const
     return { events, replies: [{ ticket, reply }] }
@@ -237,6 +238,7 @@ export class WebhookMachine
       webhook,
       status: this.book.statusOf(webhook.id),
       positions: this.#positionsOf(webhook.id),
+      ...(!this.book.canDecrypt(webhook) && { isUndecryptable: true }),
     }
   }
 

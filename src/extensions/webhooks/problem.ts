@@ -14,6 +14,7 @@ const KINDS = {
   'not-found': { status: 404, title: 'Webhook not found' },
   'handshake-rejected': { status: 409, title: 'CloudEvents handshake rejected by the webhook receiver' },
   'owner-denied': { status: 409, title: 'The webhook is paused because its owner lacks a permission' },
+  'secrets-unavailable': { status: 409, title: "The webhook's secrets cannot be decrypted" },
   'too-many-webhooks': { status: 409, title: 'Too many webhooks' },
   'too-many-replays': { status: 409, title: 'Too many webhook replays in progress' },
   'precondition-failed': { status: 412, title: 'Precondition failed' },

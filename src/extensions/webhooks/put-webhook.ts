@@ -1,12 +1,15 @@
 import type { HttpRequest } from '../../base/http-route.ts'
 import { conditionOf } from '../../base/http-version.ts'
 import { isRefused } from '../../machine/answers.ts'
+import { credentialsOf, keepCredentials, REDACTED } from './credentials.ts'
 import type { Definition } from './definition.ts'
 import { definitionIn, definitionProblem, type GivenWebhook } from './given-webhook.ts'
 import { shakeHands } from './handshake.ts'
 import { newSecret } from './message/secret.ts'
 import { type Fault, malformed, notReady, type ShownReply, shownIn } from './problem.ts'
 import { rightsOfDeliveries } from './rights.ts'
+import type { WebhookCipher } from './webhook-cipher.ts'
+import type { Webhook } from './webhook-command.ts'
 import type { Webhooks } from './webhooks.ts'
 
 export const SECRET_BYTES = 32
@@ -26,11 +29,14 @@ export async function putWebhook(
   const known = await webhooks.show(id)
   if (isRefused(known)) return notReady(known)
   const former = known.kind === 'webhook' ? known.state.webhook : null
-  const { secret = null } = given
-  let definition = definitionIn(given, former)
-  const fault = definitionProblem(definition, secret, former) ?? (await sender.problemOf(definition.url))
+  const { cipher } = webhooks
+  const checked = plaintextOf(given, former, cipher)
+  if ('fault' in checked) return checked
+  const { secret } = checked
+  let { definition } = checked
+  const fault = await sender.problemOf(definition.url)
   if (fault !== null) return malformed(fault)
-  if (definition.handshake === true && !isSame(definition, former?.definition)) {
+  if (definition.handshake === true && !isSame(definition, (former && cipher.decrypt(former))?.definition)) {
     const agreed = await shakeHands(definition, sender)
     if (typeof agreed === 'string') return { fault: 'handshake-rejected', detail: agreed }
     definition = agreed
@@ -41,19 +47,44 @@ export async function putWebhook(
     return malformed(
       `the webhook's new topics have ${starts.length} partitions, but one request can add at most ${STARTS_MAX}: split the topics across several webhooks`,
     )
-  const spare =
-    definition.mode === 'raw' ? {} : { spareSecret: newSecret(environment.randomBytes(SECRET_BYTES)) }
+  const isSigned = definition.mode !== 'raw'
+  const keyFault = isSigned || credentialsOf(definition).size > 0 ? webhooks.keyFault : null
+  if (keyFault !== null) return keyFault
+  const spare = isSigned
+    ? { spareSecret: cipher.encryptSecret(id, newSecret(environment.randomBytes(SECRET_BYTES))) }
+    : {}
   const put = {
     kind: 'put',
     id,
-    definition,
+    definition: cipher.encryptDefinition(id, definition),
     owner,
-    secret,
+    secret: secret === null ? null : cipher.encryptSecret(id, secret),
     ...spare,
     starts,
     ...conditionOf(request),
   } as const
   return shownIn(await webhooks.submit(put, request))
+}
+
+/** Validates an update and resolves its placeholders. A null `secret` keeps the stored signing secrets. */
+function plaintextOf(
+  given: GivenWebhook,
+  former: Webhook | null,
+  cipher: WebhookCipher,
+): { readonly definition: Definition; readonly secret: string | null } | Fault {
+  const definition = keepCredentials(definitionIn(given), former?.definition ?? null, (stored, field) =>
+    cipher.decryptCredential(former!, stored, field),
+  )
+  if (typeof definition === 'string') return malformed(definition)
+  const [stored] = former?.secrets ?? []
+  if (given.secret === REDACTED && stored === undefined)
+    return malformed(
+      "cannot keep the webhook's secret, because no value is stored: omit it or send the actual value",
+    )
+  const secret = given.secret === REDACTED ? null : (given.secret ?? null)
+  const currentSecret = stored === undefined ? null : cipher.decryptSecret(former!.id, stored.secret)
+  const problem = definitionProblem(definition, secret, currentSecret)
+  return problem === null ? { definition, secret } : malformed(problem)
 }
 
 function isSame(one: Definition, other: Definition | undefined): boolean {

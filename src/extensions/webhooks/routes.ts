@@ -9,6 +9,7 @@ import { conditionOf, shownAnswer, versionedAnswer } from '../../base/http-versi
 import { pageQuery } from '../../base/json-shapes.ts'
 import { isRefused, type Refused } from '../../machine/answers.ts'
 import { allowedPage } from '../../machine/system/allowed-page.ts'
+import { REDACTED } from './credentials.ts'
 import type { GivenWebhook } from './given-webhook.ts'
 import { newSecret, secretProblem } from './message/secret.ts'
 import { malformed, notReady, problemAnswer, shownIn, statusOf } from './problem.ts'
@@ -215,10 +216,15 @@ async function rotate(webhooks: Webhooks, request: HttpRequest): Promise<HttpAns
   if ('fault' in known) return problemAnswer(known)
   const { environment } = webhooks.port
   if (environment === null) return problemAnswer(notReady())
+  if (given === REDACTED)
+    return problemAnswer(malformed(`the new signing secret cannot be the placeholder ${REDACTED}`))
   const secret = given ?? newSecret(environment.randomBytes(SECRET_BYTES))
   const fault = secretProblem(secret, known.state.webhook.definition.mode ?? 'standard')
   if (fault !== null) return problemAnswer(malformed(fault))
-  return answerOf(webhooks, await webhooks.submit({ kind: 'rotate', id, secret, graceMs }, request))
+  const { keyFault, cipher } = webhooks
+  if (keyFault !== null) return problemAnswer(keyFault)
+  const command = { kind: 'rotate', id, secret: cipher.encryptSecret(id, secret), graceMs } as const
+  return answerOf(webhooks, await webhooks.submit(command, request))
 }
 
 /** The answer that shows a webhook after a command. */

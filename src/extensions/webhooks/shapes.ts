@@ -75,7 +75,7 @@ const TLS: JsonSchema = {
         type: 'string',
         maxLength: PEM_MAX,
         description:
-          "The private key of the webhook's client certificate, in PEM format. It is never returned. If you omit it in an update and the certificate is unchanged, the stored key is kept.",
+          "The private key of the webhook's client certificate, in PEM format. It is never returned. If you omit it in an update and the certificate and the origin of the URL are unchanged, the stored key is kept.",
       },
       ca: {
         type: 'string',
@@ -95,7 +95,8 @@ const DEFINITION = {
     type: 'string',
     minLength: 1,
     maxLength: 2_000,
-    description: 'The URL of the webhook receiver. Each record is sent to it in a POST request.',
+    description:
+      'The URL of the webhook receiver. Each record is sent to it in a POST request. Query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged.',
   },
   topics: {
     type: 'array',
@@ -129,7 +130,8 @@ const DEFINITION = {
     type: 'object',
     maxProperties: 50,
     additionalProperties: { type: 'string' },
-    description: 'Extra HTTP headers to send with every webhook request.',
+    description:
+      'Extra HTTP headers to send with every webhook request. Values are returned as `[redacted]`, except those of `Accept`, `Content-Type`, `Origin` and `User-Agent`. In an update, that placeholder keeps the stored value if the origin of the URL and `tls.ca` are unchanged.',
   },
   handshake: {
     type: 'boolean',
@@ -203,7 +205,11 @@ const SECRETS: JsonSchema = {
   items: {
     ...exactObject(
       {
-        ends_with: { type: 'string', description: 'The last four characters of the webhook signing secret.' },
+        ends_with: {
+          type: 'string',
+          description:
+            'The last four characters of the webhook signing secret. Empty if the secret has fewer than 16 characters or cannot be decrypted.',
+        },
         until: {
           ...TIME_OR_NONE,
           description:
@@ -229,13 +235,14 @@ const STATE: JsonSchema = {
     status: { type: 'string', enum: ['active', 'paused', 'disabled'] },
     reason: {
       type: ['string', 'null'],
-      enum: ['paused', 'unauthorized', 'gone', 'failing', null],
+      enum: ['paused', 'unauthorized', 'secrets_unavailable', 'gone', 'failing', null],
       description:
-        'Why webhook delivery has stopped: `paused` by a user, `unauthorized` while the owner lacks a permission, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active.',
+        'Why webhook delivery has stopped: `paused` by a user, `unauthorized` while the owner lacks a permission, `secrets_unavailable` while its secrets cannot be decrypted, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active.',
     },
     since: {
       ...TIME_OR_NONE,
-      description: 'When the webhook was paused or disabled, or null while it is active or `unauthorized`.',
+      description:
+        'When the webhook was paused or disabled, or null while it is active, `unauthorized` or `secrets_unavailable`.',
     },
     failing_since: {
       ...TIME_OR_NONE,

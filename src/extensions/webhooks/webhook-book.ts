@@ -38,6 +38,10 @@ export class WebhookBook {
   readonly counts = { delivered: 0, failed: 0, throttled: 0, gone: 0, dead: 0, missed: 0 }
   /** Set by the worker: the webhooks that it has paused because their owner lacks a permission. */
   readonly denied = new Set<string>()
+  /** Set by the worker: the webhooks that it has paused because it cannot decrypt their secrets. */
+  readonly undecryptable = new Set<string>()
+  /** Set by the worker. */
+  canDecrypt: (webhook: Webhook) => boolean = () => true
   /** Set by the worker. */
   statusOf: (id: string) => LiveStatus | null = () => null
 

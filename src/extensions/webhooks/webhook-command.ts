@@ -7,6 +7,7 @@ import type { Definition } from './definition.ts'
 
 /** A secret that signs, and the time at which it ends; null: it does not. */
 export interface KeptSecret {
+  /** Encrypted in commands, events and replies; see WebhookCipher. */
   readonly secret: string
   readonly untilMs: number | null
 }
@@ -132,6 +133,8 @@ export interface WebhookState {
   readonly positions: readonly Position[]
   /** Set while the webhook is paused because its owner lacks a permission. */
   readonly denial?: string | undefined
+  /** Set while the webhook is paused because the leader cannot decrypt its secrets. */
+  readonly isUndecryptable?: boolean
 }
 
 /** The state of a webhook as its worker knows it, for as long as that lives. */

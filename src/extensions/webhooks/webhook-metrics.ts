@@ -55,7 +55,7 @@ export function samplesOf(metric: string, book: WebhookBook): readonly SystemSam
   const statuses = { active: 0, paused: 0, disabled: 0 }
   const sums = { failing: 0, in_flight_requests: 0, pending_records: 0, open_circuit_breakers: 0 }
   for (const [id, { webhook }] of book.entries()) {
-    statuses[statusOf(webhook, book.denied.has(id))]++
+    statuses[statusOf(webhook, book.denied.has(id) || book.undecryptable.has(id))]++
     if (webhook.halt === null && webhook.failingSinceMs !== null) sums.failing++
     const status = book.statusOf(id)
     if (status === null) continue

@@ -4,7 +4,9 @@ import { isRefused, type Refused } from '../../machine/answers.ts'
 import type { RoutePort } from '../../machine/system/system.ts'
 import { type Definition, topicsOf } from './definition.ts'
 import { publicKeyOf } from './message/signatures.ts'
+import type { Fault } from './problem.ts'
 import { type ShownParts, webhookBody } from './webhook-body.ts'
+import { WebhookCipher } from './webhook-cipher.ts'
 import type { Start, WebhookCommand, WebhookQuery, WebhookReply, WebhookState } from './webhook-command.ts'
 
 /** The number of machines among which webhooks are divided, by their ids. */
@@ -34,10 +36,31 @@ export class Webhooks {
     this.port = port
   }
 
+  get cipher(): WebhookCipher {
+    return new WebhookCipher(this.port.keyring)
+  }
+
+  /** Why this broker cannot encrypt a new secret; null if it can. */
+  get keyFault(): Fault | null {
+    const { problem } = this.port.keyring
+    return problem === null
+      ? null
+      : { fault: 'not-ready', detail: `cannot store the webhook's secrets: ${problem}` }
+  }
+
   async submit(command: ClientCommand, request: HttpRequest | null): Promise<WebhookReply | Refused> {
     // Whoever changes what is not there has nothing made.
     if (command.kind !== 'put' && (await this.port.isUnused())) return { kind: 'unknown' }
-    return this.port.submit(command.id, command, request)
+    const hasSecrets = command.kind === 'put' || command.kind === 'rotate'
+    return this.port.submit(command.id, command, hasSecrets ? this.#withKeyedHash(request) : request)
+  }
+
+  /** The hash of an idempotent request is stored. Without a key, it would let a reader of the log guess a password. */
+  #withKeyedHash(request: HttpRequest | null): HttpRequest | null {
+    const { keyring } = this.port
+    if (request?.idempotency === undefined || keyring.keyIds.length === 0) return request
+    const requestHash = keyring.fingerprint(request.idempotency.requestHash)
+    return { ...request, idempotency: { ...request.idempotency, requestHash } }
   }
 
   async show(id: string): Promise<WebhookReply | Refused> {
@@ -69,11 +92,15 @@ export class Webhooks {
 
   /** A webhook as clients are shown it. Where many are, public keys are left out: each takes up to a millisecond. */
   bodyOf(state: WebhookState, { isOneOfMany = false, ...parts }: GivenParts): object {
-    const { definition, secrets } = state.webhook
+    const { id, definition } = state.webhook
+    const { cipher } = this
     const known = this.port.sourceTopics
     const missingTopics = definition.topics.filter((topic) => known?.find(topic) === null)
-    const publicKeys = isOneOfMany ? [] : secrets.map((one) => publicKeyOf(one.secret))
-    return webhookBody(state, { ...parts, missingTopics, publicKeys })
+    const plaintexts = state.webhook.secrets.map((one) => cipher.decryptSecret(id, one.secret) ?? '')
+    const publicKeys = isOneOfMany ? [] : plaintexts.map((one) => publicKeyOf(one))
+    const secret =
+      parts.secret === undefined ? undefined : (cipher.decryptSecret(id, parts.secret) ?? undefined)
+    return webhookBody(state, { ...parts, secret, missingTopics, plaintexts, publicKeys })
   }
 
   /** The number of records in its topics that a webhook has not come to, as was last noted; null: that can't be told now. */

@@ -1390,7 +1390,7 @@ export type WebhookBreaker = {
 export type WebhookTls = {
   /** The client certificate for mutual TLS with the webhook receiver, in PEM format. */
   "certificate"?: string
-  /** The private key of the webhook's client certificate, in PEM format. It is never returned. If you omit it in an update and the certificate is unchanged, the stored key is kept. */
+  /** The private key of the webhook's client certificate, in PEM format. It is never returned. If you omit it in an update and the certificate and the origin of the URL are unchanged, the stored key is kept. */
   "key"?: string
   /** The CA certificates that verify the webhook receiver's certificate, in PEM format. They replace the default trusted CAs. */
   "ca"?: string
@@ -1398,7 +1398,7 @@ export type WebhookTls = {
 
 /** A secret that signs webhook deliveries. */
 export type WebhookSecret = {
-  /** The last four characters of the webhook signing secret. */
+  /** The last four characters of the webhook signing secret. Empty if the secret has fewer than 16 characters or cannot be decrypted. */
   "ends_with": string
   /** When this webhook signing secret expires after a rotation, or null for the current secret. */
   "until": string | null
@@ -1409,9 +1409,9 @@ export type WebhookSecret = {
 /** The delivery status and counters of a webhook. */
 export type WebhookState = {
   "status": "active" | "paused" | "disabled"
-  /** Why webhook delivery has stopped: `paused` by a user, `unauthorized` while the owner lacks a permission, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active. */
-  "reason": "paused" | "unauthorized" | "gone" | "failing" | null
-  /** When the webhook was paused or disabled, or null while it is active or `unauthorized`. */
+  /** Why webhook delivery has stopped: `paused` by a user, `unauthorized` while the owner lacks a permission, `secrets_unavailable` while its secrets cannot be decrypted, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active. */
+  "reason": "paused" | "unauthorized" | "secrets_unavailable" | "gone" | "failing" | null
+  /** When the webhook was paused or disabled, or null while it is active, `unauthorized` or `secrets_unavailable`. */
   "since": string | null
   /** When the current streak of failed webhook requests began, or null if the receiver is healthy. */
   "failing_since": string | null
@@ -1440,7 +1440,7 @@ export type WebhookState = {
 export type Webhook = {
   /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
   "id": string
-  /** The URL of the webhook receiver. Each record is sent to it in a POST request. */
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. Query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
   "url": string
   /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
   "topics": (string)[]
@@ -1459,7 +1459,7 @@ export type Webhook = {
   "mode"?: "standard" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
   /** The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`. */
   "body"?: "json" | "as_is" | "envelope"
-  /** Extra HTTP headers to send with every webhook request. */
+  /** Extra HTTP headers to send with every webhook request. Values are returned as `[redacted]`, except those of `Accept`, `Content-Type`, `Origin` and `User-Agent`. In an update, that placeholder keeps the stored value if the origin of the URL and `tls.ca` are unchanged. */
   "headers"?: {
     [name: string]: string
   }
@@ -1502,7 +1502,7 @@ export type WebhookPage = {
 export type WebhookBatchItem = {
   /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
   "id": string
-  /** The URL of the webhook receiver. Each record is sent to it in a POST request. */
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. Query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
   "url": string
   /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
   "topics": (string)[]
@@ -1521,7 +1521,7 @@ export type WebhookBatchItem = {
   "mode"?: "standard" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
   /** The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`. */
   "body"?: "json" | "as_is" | "envelope"
-  /** Extra HTTP headers to send with every webhook request. */
+  /** Extra HTTP headers to send with every webhook request. Values are returned as `[redacted]`, except those of `Accept`, `Content-Type`, `Origin` and `User-Agent`. In an update, that placeholder keeps the stored value if the origin of the URL and `tls.ca` are unchanged. */
   "headers"?: {
     [name: string]: string
   }
@@ -1581,7 +1581,7 @@ export type WebhookBatchResponse = {
 export type NewWebhook = {
   /** Ignored. The webhook name comes from the URL path. */
   "id"?: string
-  /** The URL of the webhook receiver. Each record is sent to it in a POST request. */
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. Query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
   "url": string
   /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
   "topics": (string)[]
@@ -1600,7 +1600,7 @@ export type NewWebhook = {
   "mode"?: "standard" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
   /** The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`. */
   "body"?: "json" | "as_is" | "envelope"
-  /** Extra HTTP headers to send with every webhook request. */
+  /** Extra HTTP headers to send with every webhook request. Values are returned as `[redacted]`, except those of `Accept`, `Content-Type`, `Origin` and `User-Agent`. In an update, that placeholder keeps the stored value if the origin of the URL and `tls.ca` are unchanged. */
   "headers"?: {
     [name: string]: string
   }

@@ -6,9 +6,11 @@ import { partitionKey } from '../../../machine/system/outbox.ts'
 import type { SourceTopic } from '../../../machine/system/source-topics.ts'
 import type { PartitionId } from '../../../machine/system/system-machine.ts'
 import type { SystemWorker, WorkerSurroundings } from '../../../machine/system/system-worker.ts'
+import { redactingSender } from '../credentials.ts'
 import { topicsOf } from '../definition.ts'
 import { denialOfWebhook } from '../rights.ts'
 import type { HeldWebhook, WebhookBook } from '../webhook-book.ts'
+import { WebhookCipher } from '../webhook-cipher.ts'
 import type { Webhook, WebhookCommand, WebhookReply } from '../webhook-command.ts'
 import { HeldRecords } from './held-records.ts'
 import { laterWords } from './later-words.ts'
@@ -42,6 +44,10 @@ const LOOK_MS = 500
 export class WebhookWorker implements SystemWorker {
   readonly #book: WebhookBook
   readonly #around: WorkerSurroundings<WebhookCommand, WebhookReply>
+  readonly #cipher: WebhookCipher
+  /** The IDs of the secrets keys when the paused webhooks were last tried. */
+  #keyIds = ''
+  #undecryptableCount = 0
   readonly #notes: Notes
   readonly #loader: RecordLoader
   readonly #records = new HeldRecords()
@@ -71,6 +77,7 @@ export class WebhookWorker implements SystemWorker {
   constructor(book: WebhookBook, around: WorkerSurroundings<WebhookCommand, WebhookReply>) {
     this.#book = book
     this.#around = around
+    this.#cipher = new WebhookCipher(around.keyring)
     this.#accessVersion = around.access.version
     const { environment, lookups, sourceTopics } = around
     this.#loader = new RecordLoader(lookups, environment)
@@ -101,6 +108,7 @@ export class WebhookWorker implements SystemWorker {
       missed: (track, count) => this.#notes.missed(track, count),
     }
     book.onChange = (id) => this.#heard(id)
+    book.canDecrypt = (webhook) => this.#cipher.decrypt(webhook) !== null
     book.statusOf = (id) => this.#served.get(id)?.outlet.status ?? null
     for (const [id] of book.entries()) this.#changed.add(id)
     this.#look()
@@ -129,6 +137,7 @@ export class WebhookWorker implements SystemWorker {
     for (const name of this.#topics.keys()) this.#find(name)
     if (this.#unknownTopics.size > 0 && !this.#isConfirming) void this.#confirmDeletions()
     if (this.#accessVersion !== this.#around.access.version) void this.#checkPermissions()
+    this.#checkKeys()
     this.#lookAtChanged()
     if (this.#mayHaveLeft) this.#forgetUnread()
     this.#notes.look()
@@ -150,12 +159,33 @@ export class WebhookWorker implements SystemWorker {
   readonly #isDenied = (webhook: Webhook): boolean =>
     denialOfWebhook(webhook, this.#around.access.denialOf) !== null
 
-  /** Returns the webhook as its outlet sees it: paused while its owner lacks a permission. */
-  #effective(webhook: Webhook): Webhook {
-    const isDenied = this.#isDenied(webhook)
-    if (isDenied) this.#book.denied.add(webhook.id)
-    else this.#book.denied.delete(webhook.id)
-    return isDenied ? { ...webhook, halt: webhook.halt ?? { reason: 'paused', atMs: 0 } } : webhook
+  /** Retries the webhooks that could not be decrypted when a key arrives, and logs when there are more of them. */
+  #checkKeys(): void {
+    const { keyring, logger } = this.#around
+    const { undecryptable } = this.#book
+    const keyIds = keyring.keyIds.join()
+    if (keyIds !== this.#keyIds) for (const id of undecryptable) this.#changed.add(id)
+    else if (undecryptable.size > this.#undecryptableCount)
+      logger.error(
+        'webhooks were paused because their secrets cannot be decrypted; restore the secrets key, or set their secrets again',
+        { count: undecryptable.size, example: undecryptable.values().next().value, keyIds },
+      )
+    if (keyIds === this.#keyIds) this.#undecryptableCount = undecryptable.size
+    this.#keyIds = keyIds
+  }
+
+  /** Returns the webhook as its outlet sees it: decrypted, and paused while a permission or the secrets key is missing. */
+  #effective(stored: Webhook): Webhook {
+    const { denied, undecryptable } = this.#book
+    const isDenied = this.#isDenied(stored)
+    if (isDenied) denied.add(stored.id)
+    else denied.delete(stored.id)
+    const decrypted = this.#cipher.decrypt(stored)
+    if (decrypted === null) undecryptable.add(stored.id)
+    else undecryptable.delete(stored.id)
+    const webhook = decrypted ?? stored
+    const isPaused = isDenied || decrypted === null
+    return isPaused ? { ...webhook, halt: webhook.halt ?? { reason: 'paused', atMs: 0 } } : webhook
   }
 
   /** Drops the cursors of unknown topics once current metadata shows that the topics were deleted. */
@@ -241,13 +271,14 @@ export class WebhookWorker implements SystemWorker {
       track.isGone = true
     }
     this.#book.denied.delete(id)
+    this.#book.undecryptable.delete(id)
     served.outlet.close()
     this.#served.delete(id)
     this.#notes.end(id)
   }
 
   #serve(id: string, held: HeldWebhook): void {
-    const { definition } = held.webhook
+    const { definition } = this.#cipher.decrypt(held.webhook) ?? held.webhook
     // It may have thousands of conditions, and is looked at again whenever one of its topics grows.
     const reason =
       this.#served.get(id)?.outlet.webhook.definition === definition ? null : laterWords(definition)
@@ -261,7 +292,11 @@ export class WebhookWorker implements SystemWorker {
       return
     }
     if (this.#served.get(id)?.held !== held) this.#end(id)
-    const served = this.#served.get(id) ?? { held, outlet: this.#newOutlet(held.webhook), tracks: new Map() }
+    const served = this.#served.get(id) ?? {
+      held,
+      outlet: this.#newOutlet(this.#effective(held.webhook)),
+      tracks: new Map(),
+    }
     this.#served.set(id, served)
     const { outlet, tracks } = served
     const formerChoice = outlet.choice
@@ -292,10 +327,10 @@ export class WebhookWorker implements SystemWorker {
 
   #newOutlet(webhook: Webhook): Outlet {
     const { environment, sender } = this.#around
-    const outlet = new Outlet(webhook, this.#hasBegun, {
+    const outlet: Outlet = new Outlet(webhook, this.#hasBegun, {
       pending: this.#pending,
       environment,
-      sender,
+      sender: redactingSender(sender, () => outlet.webhook.definition),
       loader: this.#loader,
       notes: this.#notes,
       records: this.#records,

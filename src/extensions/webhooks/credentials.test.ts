@@ -1,0 +1,74 @@
+import { expect, it } from 'vitest'
+import type { HttpSender } from '../../base/http-sender.ts'
+import { Keyring } from '../../base/keyring.ts'
+import { keepCredentials, mapCredentials, REDACTED, redactingSender } from './credentials.ts'
+import type { Definition } from './definition.ts'
+import { WebhookCipher } from './webhook-cipher.ts'
+import type { Webhook } from './webhook-command.ts'
+
+const DEFINITION: Definition = {
+  url: 'https://shop.example/hook?code=a%2Fb-query&code=second&bare-token&cGFkZGVk==',
+  topics: ['orders'],
+  headers: { Authorization: 'Bearer header/token', 'X-Shop': 'shop-token', 'Content-Type': 'text/csv' },
+  tls: { certificate: 'certificate', key: 'private-key' },
+}
+const SHOWN = mapCredentials(DEFINITION, () => REDACTED)
+const keep = (update: Partial<Definition>) =>
+  keepCredentials({ ...SHOWN, ...update }, DEFINITION, (stored) => stored)
+
+it('redacts every query value, every non-standard header and the TLS key', () => {
+  expect(SHOWN).toEqual({
+    url: 'https://shop.example/hook?code=[redacted]&code=[redacted]&[redacted]&[redacted]',
+    topics: ['orders'],
+    headers: { Authorization: REDACTED, 'X-Shop': REDACTED, 'Content-Type': 'text/csv' },
+    tls: { certificate: 'certificate', key: REDACTED },
+  })
+})
+
+it('keeps redacted values for the same origin', () => {
+  expect(keep({})).toEqual(DEFINITION)
+  expect(keep({ tls: { certificate: 'certificate' } })).toEqual(DEFINITION)
+  expect(
+    keep({ url: 'https://SHOP.example:443/v2?code=%5Bredacted%5D', headers: { authorization: REDACTED } }),
+  ).toMatchObject({
+    url: 'https://SHOP.example:443/v2?code=a%2Fb-query',
+    headers: { authorization: 'Bearer header/token' },
+  })
+})
+
+it.each<[Partial<Definition>, string]>([
+  [{ url: 'https://evil.example/hook' }, 'host or port has changed'],
+  [{ url: 'https://shop.example@evil.example/hook' }, 'host or port has changed'],
+  [{ url: 'https://shop.example:8443/hook' }, 'host or port has changed'],
+  [{ url: 'http://shop.example/hook' }, 'host or port has changed'],
+  [{ url: 'https://evil.example/?code=[redacted]', headers: {}, tls: {} }, 'URL parameter code'],
+  [{ url: 'https://evil.example/', headers: {}, tls: { certificate: 'certificate' } }, 'tls.key'],
+  [{ tls: { authority: 'another CA' } }, 'tls.ca has changed'],
+  [{ headers: { 'X-Echoed': REDACTED } }, 'no value is stored'],
+])('does not keep a redacted value for %j', (update, reason) => {
+  expect(keep(update)).toContain(reason)
+})
+
+it('binds ciphertext to the webhook, the field and the origin', () => {
+  const cipher = new WebhookCipher(new Keyring([Buffer.alloc(32)]))
+  const definition = cipher.encryptDefinition('shop', DEFINITION)
+  const secrets = [{ secret: cipher.encryptSecret('shop', 'signing'), untilMs: null }]
+  const stored: Webhook = { id: 'shop', version: 1, definition, secrets, halt: null, failingSinceMs: null }
+  expect(JSON.stringify(stored)).not.toMatch(/-query|second|-token|cGFkZGVk|header\/|private-key|signing/)
+  expect(cipher.decrypt(stored)).toMatchObject({ definition: DEFINITION, secrets: [{ secret: 'signing' }] })
+  const changed = (change: Partial<Definition>) => ({ ...stored, definition: { ...definition, ...change } })
+  expect(cipher.decrypt({ ...changed({}), id: 'other' })).toBeNull()
+  expect(cipher.decrypt(changed({ url: 'https://evil.example/' }))).toBeNull()
+  expect(cipher.decrypt(changed({ headers: { 'X-Echoed': definition.headers!['X-Shop']! } }))).toBeNull()
+})
+
+it.each([
+  ['got Bearer header/token.', 'got [redacted].'],
+  ['{"token":"header\\/token"}', '{"token":"[redacted]"}'],
+  ['a/b-query a%2Fb-query text/csv', '[redacted] [redacted] text/csv'],
+  ['truncated: shop-to', 'truncated: [redacted]'],
+])('redacts the response %s', async (body, expected) => {
+  const inner = { send: async () => ({ status: 400, headers: {}, body }) } as Partial<HttpSender>
+  const sender = redactingSender(inner as HttpSender, () => DEFINITION)
+  expect(await sender.send({} as never)).toMatchObject({ body: expected })
+})

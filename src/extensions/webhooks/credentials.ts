@@ -1,0 +1,170 @@
+import type { HttpSender } from '../../base/http-sender.ts'
+import type { Definition } from './definition.ts'
+
+/** Replaces a credential in responses. In an update, it keeps the stored value. */
+export const REDACTED = '[redacted]'
+
+/** The custom headers whose values are not credentials. Any other header might hold one. */
+const PUBLIC_HEADER = /^(?:accept|content-type|origin|user-agent)$/i
+const TLS_KEY = 'tls.key'
+/** Shorter values are not removed from a receiver's response, because they also occur in ordinary text. */
+const ECHO_LENGTH_MIN = 6
+
+/**
+ * Applies `map` to each credential in a definition: header values, query values and the TLS key. Encryption and
+ * redaction both use this function, so a new field with a credential needs to be added only here. `field` is a stable
+ * name for the value, and is part of its encryption context. Returns the same object if no value changes.
+ */
+export function mapCredentials(
+  definition: Definition,
+  map: (value: string, field: string) => string,
+): Definition {
+  let isChanged = false
+  const mapped = (value: string, field: string): string => {
+    const result = map(value, field)
+    isChanged ||= result !== value
+    return result
+  }
+  const { url, headers, tls } = definition
+  const mapHeader = ([name, value]: [string, string]): [string, string] => [
+    name,
+    PUBLIC_HEADER.test(name) ? value : mapped(value, `header ${name.toLowerCase()}`),
+  ]
+  const result = {
+    ...definition,
+    url: mapQuery(url, mapped),
+    ...(headers && { headers: Object.fromEntries(Object.entries(headers).map(mapHeader)) }),
+    ...(tls?.key !== undefined && { tls: { ...tls, key: mapped(tls.key, TLS_KEY) } }),
+  }
+  return isChanged ? result : definition
+}
+
+/** A parameter without `=` is treated as a value without a name. */
+function mapQuery(url: string, map: (value: string, field: string) => string): string {
+  const start = url.indexOf('?') + 1
+  if (start === 0) return url
+  const counts = new Map<string, number>()
+  const parameters = url
+    .slice(start)
+    .split('&')
+    .map((parameter) => {
+      // Trailing `=` is base64 padding or an empty value, so the text before it may be a credential.
+      const name = /^[^=]*=(?=[^=])/.exec(parameter)?.[0] ?? ''
+      const count = (counts.get(name) ?? 0) + 1
+      counts.set(name, count)
+      const field = `URL parameter ${name.slice(0, -1) || 'without a name'}${count > 1 ? ` (${count})` : ''}`
+      return parameter === '' ? '' : name + map(parameter.slice(name.length), field)
+    })
+  return url.slice(0, start) + parameters.join('&')
+}
+
+/** The credentials of a definition by field. */
+export function credentialsOf(definition: Definition): ReadonlyMap<string, string> {
+  const credentials = new Map<string, string>()
+  mapCredentials(definition, (value, field) => {
+    credentials.set(field, value)
+    return value
+  })
+  return credentials
+}
+
+/** The scheme, host and port to which a webhook sends its credentials, or null if the URL is invalid. */
+export function originOf({ url }: Definition): string | null {
+  try {
+    return new URL(url).origin
+  } catch {
+    return null
+  }
+}
+
+/**
+ * Replaces the placeholders in an update with the stored values, and restores an omitted TLS key. Returns an error
+ * message if a value cannot be kept. A client that may edit a webhook but does not know its credentials must not be
+ * able to send them to a server that it controls, so they are kept only for the same origin and CA.
+ *
+ * @param decrypt returns the plaintext of a credential of `former`, or null
+ */
+export function keepCredentials(
+  update: Definition,
+  former: Definition | null,
+  decrypt: (stored: string, field: string) => string | null,
+): Definition | string {
+  const { tls } = update
+  const certificate = former?.tls?.certificate
+  const isKeyOmitted = certificate !== undefined && tls?.certificate === certificate && tls.key === undefined
+  // The order of the fields matters, because definitions are compared as JSON text.
+  const given = isKeyOmitted ? { ...update, tls: { certificate, key: REDACTED, ...tls } } : update
+  const stored = former === null ? new Map<string, string>() : credentialsOf(former)
+  const isSameOrigin = former !== null && originOf(update) === originOf(former)
+  const isSameCa = tls?.authority === former?.tls?.authority
+  let problem: string | null = null
+  const kept = mapCredentials(given, (value, field) => {
+    if (value !== REDACTED && value !== encodeURIComponent(REDACTED)) return value
+    const ciphertext = stored.get(field)
+    const plaintext = ciphertext === undefined ? null : decrypt(ciphertext, field)
+    const reject = (reason: string): string => {
+      problem ??= `cannot keep the webhook's ${field}, because ${reason}: send the actual value`
+      return value
+    }
+    if (ciphertext === undefined) return reject('no value is stored')
+    if (!isSameOrigin) return reject("the URL's scheme, host or port has changed")
+    // A TLS handshake does not disclose the key.
+    if (!isSameCa && field !== TLS_KEY) return reject('tls.ca has changed')
+    return plaintext ?? reject('this broker does not have the secrets key that encrypted it')
+  })
+  return problem ?? kept
+}
+
+/**
+ * Wraps a sender so that credentials that a receiver echoes in a response body are redacted. Those bodies are stored in
+ * the attempt log and in dead letters. `definitionOf` returns the webhook's current definition, decrypted.
+ */
+export function redactingSender(sender: HttpSender, definitionOf: () => Definition): HttpSender {
+  let cachedFor: Definition | null = null
+  let cached: readonly string[] = []
+  return {
+    problemOf: (url) => sender.problemOf(url),
+    close: () => sender.close(),
+    send(request, pending) {
+      const definition = definitionOf()
+      if (definition !== cachedFor) cached = echoesOf(definition)
+      cachedFor = definition
+      const echoes = cached
+      const outcome = sender.send(request, pending)
+      if (echoes.length === 0) return outcome
+      return outcome.then((response) =>
+        'fault' in response || response.body === ''
+          ? response
+          : { ...response, body: withoutEchoes(response.body, echoes) },
+      )
+    },
+  }
+}
+
+/** The forms in which a receiver is likely to repeat the credentials, longest first. */
+function echoesOf(definition: Definition): readonly string[] {
+  const echoes = new Set<string>()
+  for (const [field, value] of credentialsOf(definition)) {
+    if (field === TLS_KEY) continue
+    const decoded = field.startsWith('URL') ? new URLSearchParams(`v=${value}`).get('v')! : value
+    // The last word is the token of a value such as `Bearer TOKEN`.
+    for (const text of [value, decoded, value.slice(value.lastIndexOf(' ') + 1)]) {
+      const inJson = JSON.stringify(text).slice(1, -1)
+      echoes.add(text).add(inJson).add(inJson.replaceAll('/', '\\/'))
+    }
+  }
+  return [...echoes].filter(({ length }) => length >= ECHO_LENGTH_MIN).sort((a, b) => b.length - a.length)
+}
+
+function withoutEchoes(body: string, echoes: readonly string[]): string {
+  let text = body
+  for (const echo of echoes) {
+    text = text.replaceAll(echo, REDACTED)
+    // The body may have been truncated in the middle of a credential.
+    const head = echo.slice(0, ECHO_LENGTH_MIN)
+    let at = text.indexOf(head)
+    while (at >= 0 && !echo.startsWith(text.slice(at))) at = text.indexOf(head, at + 1)
+    if (at >= 0) text = text.slice(0, at) + REDACTED
+  }
+  return text
+}

@@ -1,0 +1,71 @@
+import type { Keyring } from '../../base/keyring.ts'
+import { mapCredentials, originOf } from './credentials.ts'
+import type { Definition } from './definition.ts'
+import type { Webhook } from './webhook-command.ts'
+
+/**
+ * Encrypts and decrypts the secrets of webhooks. The state machine, its log and its stored responses only ever have
+ * ciphertext. Each value is bound to its webhook and field. A credential that is sent to the receiver is also bound to
+ * the receiver's origin, so editing the URL in a backup does not redirect it.
+ */
+export class WebhookCipher {
+  readonly #keyring: Keyring
+  /** The worker detects a changed definition by its identity, so each one is decrypted only once. */
+  readonly #decrypted = new WeakMap<Definition, Definition>()
+
+  constructor(keyring: Keyring) {
+    this.#keyring = keyring
+  }
+
+  encryptSecret(id: string, secret: string): string {
+    return this.#keyring.encrypt(secret, contextOf(id, null, 'secret'))
+  }
+
+  /** Returns null if the signing secret cannot be decrypted. */
+  decryptSecret(id: string, stored: string): string | null {
+    return this.#keyring.decrypt(stored, contextOf(id, null, 'secret'))
+  }
+
+  encryptDefinition(id: string, definition: Definition): Definition {
+    const origin = originOf(definition)
+    return mapCredentials(definition, (value, field) =>
+      this.#keyring.encrypt(value, contextOf(id, origin, field)),
+    )
+  }
+
+  /** Returns null if this credential of the webhook's definition cannot be decrypted. */
+  decryptCredential({ id, definition }: Webhook, stored: string, field: string): string | null {
+    return this.#keyring.decrypt(stored, contextOf(id, originOf(definition), field))
+  }
+
+  /**
+   * Returns the webhook with plaintext secrets, or null if one that deliveries need cannot be decrypted. Previous
+   * signing secrets that cannot be decrypted are left out, so that a rotation repairs a webhook.
+   */
+  decrypt(webhook: Webhook): Webhook | null {
+    const definition = this.#decrypted.get(webhook.definition) ?? this.#decryptDefinition(webhook)
+    if (definition === null) return null
+    this.#decrypted.set(webhook.definition, definition)
+    const secrets = []
+    for (const [index, stored] of webhook.secrets.entries()) {
+      const secret = this.decryptSecret(webhook.id, stored.secret)
+      if (secret !== null) secrets.push({ ...stored, secret })
+      else if (index === 0 && definition.mode !== 'raw') return null
+    }
+    return { ...webhook, definition, secrets }
+  }
+
+  #decryptDefinition(webhook: Webhook): Definition | null {
+    let isComplete = true
+    const definition = mapCredentials(webhook.definition, (stored, field) => {
+      const plaintext = this.decryptCredential(webhook, stored, field)
+      isComplete &&= plaintext !== null
+      return plaintext ?? stored
+    })
+    return isComplete ? definition : null
+  }
+}
+
+function contextOf(id: string, origin: string | null, field: string): string {
+  return JSON.stringify(['webhook', id, origin, field])
+}
