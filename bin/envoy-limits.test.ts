@@ -1,82 +1,97 @@
 import { describe, expect, it } from 'vitest'
-import { envoyLimits } from './envoy-limits.ts'
+import { type EnvoyOptions, envoyLimits } from './envoy-limits.ts'
 
-const minute = (count: number) => ({ unit: 'minute', requests_per_unit: count })
-const read = (...descriptors: unknown[]) => envoyLimits({ domain: 'edge', descriptors })
+const RATE = 'rate_limit: { unit: minute, requests_per_unit: 3 }'
 
-describe('the descriptors of Envoy’s ratelimit service', () => {
-  it('become limits by all keys on the way to them', () => {
-    const login = {
-      key: 'path',
-      value: '/login',
-      shadow_mode: true,
-      rate_limit: { ...minute(3), name: 'logins' },
-    }
-    const tree = { key: 'tenant', descriptors: [login] }
-    const fixed = { algorithm: 'fixed_window', window: '1m' }
-    expect(read(tree, { key: 'remote_address', rate_limit: { ...minute(10), unit: 'SECOND' } })).toEqual({
-      domain: 'edge',
-      rules: [
-        { name: 'logins', ...fixed, limit: 3, match: { tenant: '*', path: '/login' }, shadow: true },
-        { name: 'remote_address', ...fixed, window: '1s', limit: 10, match: { remote_address: '*' } },
-      ],
-      problems: [],
-    })
+function domainsOf(texts: readonly string[], options?: EnvoyOptions) {
+  return envoyLimits(
+    texts.map((text, index) => ({ name: `${index}.yaml`, text })),
+    options,
+  )
+}
+
+/** The limits of a file whose descriptors start on line 3, without the one that holds the counters. */
+function rulesOf(descriptors: string, options?: EnvoyOptions) {
+  const rules = domainsOf([`domain: edge\ndescriptors:\n${descriptors}`], options).get('edge')!
+  return rules.slice(1).map(({ rule }) => rule)
+}
+
+describe('a configuration of envoyproxy/ratelimit', () => {
+  it('becomes one limit for each rate_limit and each leaf', () => {
+    const rules = rulesOf(`
+- key: tenant
+  descriptors:
+    - { key: path, value: /login, shadow_mode: yes, rate_limit: { unit: MONTH, requests_per_unit: 1_000, name: logins } }
+    - { key: path, value: /health }
+    - { key: path, value: /health/, rate_limit: { unit: second } }`)
+    const path = [{ key: 'tenant' }, { key: 'path', value: '/login' }]
+    expect(rules).toMatchObject([
+      { name: 'logins', limit: 1_000, window: '30d', shadow: true, envoy: { path, name: 'logins' } },
+      { name: 'tenant_path_health', envoy: { unlimited: true } },
+      { name: 'tenant_path_health_', limit: 0, window: '1s' },
+    ])
   })
 
-  it('are asked only where none fits better', () => {
-    const all = { key: 'user', rate_limit: minute(10) }
-    const login = { key: 'user', descriptors: [{ key: 'path', value: '/login', rate_limit: minute(2) }] }
-    const vip = { key: 'user', value: 'vip', rate_limit: { unlimited: true } }
-    const guests = { key: 'user', value: 'guest*', rate_limit: minute(2) }
-    const guest = { key: 'user', value: 'guest-1', rate_limit: minute(20) }
-    expect(read(all, login, vip, guests, guest)).toMatchObject({
-      rules: [
-        { name: 'user', limit: 10 },
-        { name: 'user_path_login', limit: 2, replaces: ['user'] },
-        { name: 'user_vip', limit: 1_000_000_000, window: '1s', replaces: ['user'] },
-        { name: 'user_guest_', limit: 2, replaces: ['user'] },
-        { name: 'user_guest-1', limit: 20, replaces: ['user', 'user_guest_'] },
-      ],
-      problems: [],
-    })
-    expect(read({ ...vip, value: 'other' })).toMatchObject({ rules: [], problems: [] })
-    expect(read(all, all)).toMatchObject({
-      rules: [],
-      problems: ['user: duplicate of descriptor user', 'user: duplicate of descriptor user'],
-    })
+  it('gets unique names that are not reserved', () => {
+    const rules = rulesOf('- { key: watch }\n- { key: envoy.counters }\n- { key: ":" }\n- { key: "/" }')
+    expect(rules.map(({ name }) => name)).toEqual(['watch-2', 'envoy.counters-2', 'limit', 'limit-2'])
+  })
+
+  it('keeps the spelling of values, and resolves aliases and merge keys', () => {
+    const rules = rulesOf(`- &base { key: a, value: 010, ${RATE} }\n- { <<: *base, value: no }`)
+    expect(rules).toMatchObject(
+      ['010', 'no'].map((value) => ({ limit: 3, envoy: { path: [{ key: 'a', value }] } })),
+    )
+  })
+
+  it('can be spread over files and domains', () => {
+    const files = ['a', 'b', 'a'].map(
+      (domain, index) => `{ domain: ${domain}, descriptors: [{ key: k${index} }] }`,
+    )
+    const names = Array.from(domainsOf(files), ([domain, rules]) => [
+      domain,
+      ...rules.map(({ rule }) => rule.name),
+    ])
+    expect(names).toEqual([
+      ['a', 'envoy.counters', 'k0', 'k2'],
+      ['b', 'envoy.counters', 'k1'],
+    ])
+    expect(() => domainsOf([files[0]!, files[0]!])).toThrow(
+      "1.yaml:1: duplicate descriptor 'k0', first at 0.yaml:1",
+    )
+    expect(() => domainsOf(files, { domain: 'c' })).toThrow('1.yaml:1: --domain requires files of one domain')
   })
 
   it.each([
-    [{ key: 'a', rate_limit: minute(0) }, 'a: limit must be an integer from 1'],
-    [
-      { key: 'a', rate_limit: { unit: 'blink', requests_per_unit: 1 } },
-      'a: rate_limit.unit must be one of second',
-    ],
-    [
-      { key: 'a', rate_limit: { ...minute(1), replaces: [] } },
-      'a: the rate_limit field replaces is not supported',
-    ],
-    [
-      { key: 'a', share_threshold: true, rate_limit: minute(1) },
-      'a: the descriptor field share_threshold is not',
-    ],
-    [
-      { key: 'a', descriptors: [{ key: 'a', rate_limit: minute(1) }] },
-      'a, a: a nested descriptor repeats the key',
-    ],
-    [
-      { key: '__proto__', rate_limit: minute(1) },
-      '__proto__: match must be an object with 1 to 16 string values',
-    ],
-    [{ value: 'a' }, 'top level: a descriptor has no key'],
-    [7, 'top level: a descriptor has no key'],
-  ])('name what has no like here: %j', (descriptor, problem) => {
-    expect(read(descriptor)).toMatchObject({ rules: [], problems: [expect.stringContaining(problem)] })
+    ['- key: a\n  valeu: b', "4: unknown key 'valeu'"],
+    ['- key: a\n  rate_limit:\n    unit: day\n    shadow_mode: true', "6: unknown key 'shadow_mode'"],
+    ['- key: a\n  key: b', '4: invalid YAML'],
+    ['- key: a\n---\ndomain: b', '4: invalid YAML'],
+    ['- key: a\n  quota_mode: true', '4: quota_mode is not supported'],
+    ['- key: a\n  value: /a/*/b', '4: a * before the last character'],
+    ['- key: a\n  value: b\n  share_threshold: true', '5: share_threshold requires a wildcard'],
+    ['- { key: a, value: b }\n- { key: a_b }', "4: duplicate descriptor 'a_b'"],
+    ['- value: a', '3: the descriptor has no key'],
+    ['- 7', '3: expected a mapping'],
+    ['- key: a\n  descriptors: b', '4: expected a list'],
+    ['- key: a\n  value: [b]', '4: expected a string'],
+    ['- key: a\n  value: !!binary aGk=', '4: YAML tags'],
+    ['- key: a\n  value: "null"', '4: the quoted string "null"'],
+    [`- key: a\n  value: ${'b'.repeat(257)}`, '4: at most 256 characters'],
+    ['- key: a\n  shadow_mode: "true"', '4: expected true or false'],
+    ['- key: a\n  rate_limit: { unit: minutes }', '4: unit must be one of second, minute'],
+    ['- key: a\n  rate_limit: { unit: day, unlimited: true }', '4: an unlimited rate_limit'],
+    ['- key: a\n  rate_limit: { unit: day, requests_per_unit: 010 }', '4: expected a decimal integer'],
+    ['- key: a\n  rate_limit: { unit: day, requests_per_unit: 4294967296 }', '4: expected a decimal integer'],
+    ['- key: a\n  rate_limit: { unit: day, name: n, replaces: [{ name: n }] }', '4: replaces requires'],
+    [`- &a { key: a, ${RATE} }\n- { <<: *a, key: b, ${RATE} }`, '4: rate_limit is also set by a merge key'],
+    ['- &a { key: a }\n- { key: b, <<: *a }', '4: a merge key (<<) must be the first key'],
+    ['- &a { key: a, descriptors: [*a] }', '3: descriptors can be nested at most 16 levels'],
+  ])('is rejected with the line of %j', (descriptors, message) => {
+    expect(() => rulesOf(descriptors)).toThrow(`0.yaml:${message}`)
   })
 
-  it('are in a domain', () => {
-    for (const none of [null, [], 'text', { domain: 'a' }, { descriptors: [] }])
-      expect(envoyLimits(none)).toBe('the file must contain a domain and a list of descriptors')
+  it.each(['', '[]', 'descriptors: []', 'domain: a b'])('needs a valid domain: %j', (text) => {
+    expect(() => domainsOf([text])).toThrow(/^0.yaml:1: .*domain/)
   })
 })

@@ -1,165 +1,174 @@
-import { AMOUNT_MAX } from '../src/base/rate/definition.ts'
-import { patternOf } from '../src/extensions/rate-limiter/pattern.ts'
-import { isName, type Rule, readRule } from '../src/extensions/rate-limiter/rule.ts'
+import {
+  COUNTERS_NAME,
+  compositeKey,
+  DEPTH_MAX,
+  type DescriptorStep,
+  IMPORTED_TEXT_MAX,
+  REPLACES_MAX,
+  REQUESTS_MAX,
+  UNIT_WINDOWS,
+} from '../src/extensions/rate-limiter/envoy/imported-rule.ts'
+import { unitOf } from '../src/extensions/rate-limiter/envoy/rls-messages.ts'
+import { isName, NAME_FORM, type Rule } from '../src/extensions/rate-limiter/rule.ts'
+import { YamlValue } from './envoy-yaml.ts'
 
-/** The limits that a configuration of Envoy's ratelimit service describes. */
-interface EnvoyLimits {
-  readonly domain: string
-  readonly rules: readonly Rule[]
-  /** A line for each descriptor that limits of ours cannot tell; it is not among the rules. */
-  readonly problems: readonly string[]
+/** A limit to import, and the file and line that define it. */
+export interface LocatedRule {
+  readonly rule: Rule
+  readonly location: string
 }
 
-/** A descriptor with a limit of its own, by the way that leads to it. */
-interface Found {
-  /** `user=vip, path`, as the configuration has it. */
-  readonly place: string
-  /** The patterns of all keys on the way. */
-  readonly match: Readonly<Record<string, string>>
-  readonly isShadow: boolean
-  readonly rate: Fields
+/** The options of `envoyLimits`. */
+export interface EnvoyOptions {
+  /** Replaces the domain of the files. */
+  readonly domain?: string
+  /** The meaning of a `*` that is not the last character. If absent, it is an error. */
+  readonly wildcards?: 'trailing' | 'anywhere'
 }
 
-type Fields = Readonly<Record<string, unknown>>
+const UNLIMITED = { algorithm: 'fixed_window', limit: REQUESTS_MAX, window: '1s' } as const
+const COUNTERS: Rule = {
+  name: COUNTERS_NAME,
+  ...UNLIMITED,
+  window: '365d',
+  keys: 1_000_000,
+  envoy: { path: [] },
+}
 
-/** The windows for Envoy's units; its counters begin anew at the same moments, but for week, month and year. */
-const WINDOWS: ReadonlyMap<string, string> = new Map([
-  ['second', '1s'],
-  ['minute', '1m'],
-  ['hour', '1h'],
-  ['day', '1d'],
-  ['week', 'week'],
-  ['month', 'month'],
-  ['year', 'year'],
-])
-/** The fields that change no decision are let pass: they are about Envoy's own metrics. */
-const DESCRIPTOR_FIELDS = new Set([
-  ...['key', 'value', 'rate_limit', 'descriptors', 'shadow_mode'],
-  ...['detailed_metric', 'value_to_metric'],
-])
-const RATE_FIELDS = new Set(['unit', 'requests_per_unit', 'unlimited', 'name'])
-const DEPTH_MAX = 16
-
-/** Reads a configuration, as parsed YAML. A text says why it is none. */
-export function envoyLimits(parsed: unknown): EnvoyLimits | string {
-  if (!isFields(parsed) || typeof parsed['domain'] !== 'string' || !Array.isArray(parsed['descriptors']))
-    return 'the file must contain a domain and a list of descriptors'
-  const problems: string[] = []
-  const found: Found[] = []
-  collect(parsed['descriptors'], { place: '', match: {} }, found, problems)
-  const names = namesOf(found)
-  const rules: Rule[] = []
-  for (const [one, name] of names) {
-    const others = found.filter((other) => other !== one && covers(other, one))
-    const same = others.find((other) => covers(one, other))
-    const isNeedless = one.rate['unlimited'] === true && others.length === 0
-    const problem = same === undefined ? rateProblem(one.rate) : `duplicate of descriptor ${same.place}`
-    const rule =
-      problem ??
-      (isNeedless
-        ? null
-        : ruleOf(
-            one,
-            name,
-            others.map((other) => names.get(other)!),
-          ))
-    if (typeof rule === 'string') problems.push(`${one.place}: ${rule}`)
-    else if (rule !== null) rules.push(rule)
+/**
+ * Converts configuration files of envoyproxy/ratelimit to limits, by domain. Files with the same domain are merged in
+ * order. Throws a CliError that names the line of anything that cannot be converted exactly.
+ */
+export function envoyLimits(
+  files: readonly { readonly name: string; readonly text: string }[],
+  options: EnvoyOptions = {},
+): ReadonlyMap<string, readonly LocatedRule[]> {
+  const domains = new Map<string, { readonly location: string; readonly descriptors: YamlValue[] }>()
+  for (const { name, text } of files) {
+    const { domain, descriptors } = YamlValue.parse(name, text).fields('domain', 'descriptors')
+    if (domain.text() === '') domain.fail('the file has no domain')
+    if (options.domain === undefined && !isName(domain.text()))
+      domain.fail(`the domain must ${NAME_FORM}; pass --domain and use that domain in Envoy's filter`)
+    const known = domains.get(domain.text()) ?? { location: domain.location, descriptors: [] }
+    known.descriptors.push(...descriptors.items())
+    domains.set(domain.text(), known)
+    if (options.domain !== undefined && domains.size > 1) domain.fail('--domain requires files of one domain')
   }
-  return { domain: parsed['domain'], rules, problems }
+  return new Map(
+    Array.from(domains, ([domain, { location, descriptors }]) => {
+      const rules = withUniqueNames([{ rule: COUNTERS, location }, ...rulesOf(descriptors, [], options)])
+      return [options.domain ?? domain, rules]
+    }),
+  )
 }
 
-/** Goes down the tree, and gathers what has a limit. */
-function collect(
-  nodes: readonly unknown[],
-  above: Pick<Found, 'place' | 'match'>,
-  found: Found[],
-  problems: string[],
-): void {
-  for (const node of nodes) {
-    const within = above.place === '' ? 'top level' : above.place
-    if (!isFields(node) || typeof node['key'] !== 'string') {
-      problems.push(`${within}: a descriptor has no key`)
-      continue
-    }
-    const { key, value, rate_limit: rate, descriptors = [], shadow_mode: shadow } = node
-    const own = value === undefined || value === null ? String(key) : `${key}=${value}`
-    const place = above.place === '' ? own : `${above.place}, ${own}`
-    const unknown = Object.keys(node).find((name) => !DESCRIPTOR_FIELDS.has(name))
-    const match = {
-      ...above.match,
-      [String(key)]: value === undefined || value === null ? '*' : String(value),
-    }
-    if (unknown !== undefined) problems.push(`${place}: the descriptor field ${unknown} is not supported`)
-    else if (Object.hasOwn(above.match, String(key)))
-      problems.push(`${place}: a nested descriptor repeats the key of a parent descriptor`)
-    else if (!Array.isArray(descriptors) || Object.keys(match).length > DEPTH_MAX)
-      problems.push(`${place}: descriptors must be a list, nested at most ${DEPTH_MAX} levels deep`)
-    else {
-      if (isFields(rate)) found.push({ place, match, isShadow: shadow === true, rate })
-      collect(descriptors, { place, match }, found, problems)
-    }
+function* rulesOf(
+  descriptors: readonly YamlValue[],
+  above: readonly DescriptorStep[],
+  options: EnvoyOptions,
+): Generator<LocatedRule, void, undefined> {
+  const siblings = new Map<string, string>()
+  let wildcardCount = 0
+  for (const descriptor of descriptors) {
+    const fields = descriptor.fields(
+      ...(['key', 'value', 'rate_limit', 'descriptors', 'shadow_mode', 'share_threshold'] as const),
+      ...(['quota_mode', 'detailed_metric', 'value_to_metric'] as const),
+    )
+    if (above.length === DEPTH_MAX)
+      descriptor.fail(`descriptors can be nested at most ${DEPTH_MAX} levels deep`)
+    if (fields.quota_mode.flag())
+      fields.quota_mode.fail('quota_mode is not supported; use shadow_mode to count without rejecting')
+    // These two only name Envoy's metrics.
+    fields.detailed_metric.flag()
+    fields.value_to_metric.flag()
+    const step = stepOf(fields, wildcardCount, options)
+    if (step.wildcard !== undefined) wildcardCount++
+    const first = siblings.get(compositeKey(step))
+    if (first !== undefined)
+      descriptor.fail(`duplicate descriptor '${compositeKey(step)}', first at ${first}`)
+    siblings.set(compositeKey(step), descriptor.location)
+    const path = [...above, step]
+    const isShadow = fields.shadow_mode.flag()
+    const children = fields.descriptors.items()
+    // A leaf without a limit is kept, because it exempts its requests from a less specific descriptor.
+    if (!fields.rate_limit.isNull || children.length === 0)
+      yield { rule: ruleOf(fields.rate_limit, path, isShadow), location: descriptor.location }
+    yield* rulesOf(children, path, options)
   }
 }
 
-function rateProblem(rate: Fields): string | null {
-  const unknown = Object.keys(rate).find((name) => !RATE_FIELDS.has(name))
-  if (unknown !== undefined) return `the rate_limit field ${unknown} is not supported`
-  if (rate['unlimited'] === true || windowOf(rate) !== undefined) return null
-  return `rate_limit.unit must be one of ${[...WINDOWS.keys()].join(', ')}`
+function stepOf(
+  fields: Readonly<Record<'key' | 'value' | 'share_threshold', YamlValue>>,
+  order: number,
+  { wildcards }: EnvoyOptions,
+): DescriptorStep {
+  const [key, value] = [textOf(fields.key), textOf(fields.value)]
+  if (key === '') fields.key.fail('the descriptor has no key')
+  const step = value === '' ? { key } : { key, value }
+  const text = compositeKey(step)
+  const hasInnerStar = text.slice(0, -1).includes('*')
+  if (hasInnerStar && wildcards === undefined)
+    (value.includes('*') ? fields.value : fields.key).fail(
+      'a * before the last character is a wildcard only in recent versions of envoyproxy/ratelimit; pass --wildcards anywhere, or --wildcards trailing to treat it as an ordinary character',
+    )
+  const anywhere = hasInnerStar && wildcards === 'anywhere'
+  const shared = fields.share_threshold.flag()
+  if (anywhere || text.endsWith('*'))
+    return { ...step, wildcard: { order, ...(anywhere && { anywhere }), ...(shared && { shared }) } }
+  return shared ? fields.share_threshold.fail('share_threshold requires a wildcard value') : step
 }
 
-/** Whether one counts all descriptors that the other does. Of two such Envoy asks the other alone, which fits better. */
-function covers({ match }: Found, other: Found): boolean {
-  return Object.entries(match).every(([key, pattern]) => {
-    const text = Object.hasOwn(other.match, key) ? other.match[key] : undefined
-    return text !== undefined && patternOf(pattern)(text) !== null
+function ruleOf(rate: YamlValue, path: readonly DescriptorStep[], shadow: boolean): Rule {
+  if (rate.isNull) return { name: nameOf(path), ...UNLIMITED, envoy: { path, unlimited: true } }
+  const fields = rate.fields('unit', 'requests_per_unit', 'unlimited', 'name', 'replaces')
+  const unlimited = fields.unlimited.flag()
+  const limit = fields.requests_per_unit.count(REQUESTS_MAX)
+  const unit = unitOf(fields.unit.text().toUpperCase())
+  if (unlimited && unit !== null) fields.unit.fail('an unlimited rate_limit cannot have a unit')
+  if (!unlimited && unit === null)
+    fields.unit.fail(`unit must be one of ${Object.keys(UNIT_WINDOWS).join(', ').toLowerCase()}`)
+  const name = textOf(fields.name)
+  const replaces = fields.replaces.items().map((item) => {
+    const other = textOf(item.fields('name').name)
+    return other === '' || other === name ? item.fail('replaces requires the name of another limit') : other
   })
-}
-
-function windowOf({ unit }: Fields): string | undefined {
-  return WINDOWS.get(String(unit).toLowerCase())
-}
-
-/** The rule of a descriptor, which stands in for others. A text says what is wrong. */
-function ruleOf({ match, isShadow, rate }: Found, name: string, others: readonly string[]): Rule | string {
-  const isUnlimited = rate['unlimited'] === true
-  return readRule(name, {
-    algorithm: 'fixed_window',
-    limit: isUnlimited ? AMOUNT_MAX : rate['requests_per_unit'],
-    window: isUnlimited ? '1s' : windowOf(rate),
-    match,
-    ...(others.length === 0 ? {} : { replaces: others }),
-    ...(isShadow ? { shadow: true } : {}),
-  })
-}
-
-/** A name for each descriptor with a limit, the same whenever the same file is read. */
-function namesOf(found: readonly Found[]): ReadonlyMap<Found, string> {
-  const taken = new Set<string>()
-  const names = new Map<Found, string>()
-  for (const one of found) {
-    const { place, rate } = one
-    names.set(one, freeName(isName(rate['name']) ? rate['name'] : nameOf(place), taken))
+  if (replaces.length > REPLACES_MAX) fields.replaces.fail(`replaces can have at most ${REPLACES_MAX} names`)
+  return {
+    name: isName(name) ? name : nameOf(path),
+    ...UNLIMITED,
+    ...(unit !== null && { limit, window: UNIT_WINDOWS[unit] }),
+    ...(shadow && { shadow }),
+    envoy: {
+      path,
+      ...(name !== '' && { name }),
+      ...(replaces.length > 0 && { replaces }),
+      ...(unlimited && { unlimited }),
+    },
   }
-  return names
 }
 
-function nameOf(place: string): string {
-  const name = place
+function textOf(value: YamlValue): string {
+  const text = value.text()
+  return text.length <= IMPORTED_TEXT_MAX
+    ? text
+    : value.fail(`at most ${IMPORTED_TEXT_MAX} characters are supported`)
+}
+
+function nameOf(path: readonly DescriptorStep[]): string {
+  const name = path
+    .map(compositeKey)
+    .join('_')
     .replace(/[^A-Za-z0-9.-]+/g, '_')
-    .replace(/^[^A-Za-z0-9]+/, '')
-    .slice(0, 90)
-  return name === '' ? 'limit' : name
+  return name.replace(/^[^A-Za-z0-9]+/, '').slice(0, 90) || 'limit'
 }
 
-function freeName(wanted: string, names: Set<string>): string {
-  let name = wanted
-  for (let number = 2; names.has(name); number++) name = `${wanted.slice(0, 90)}-${number}`
-  names.add(name)
-  return name
-}
-
-function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
+/** Appends a number to names that are taken or reserved. */
+function withUniqueNames(rules: readonly LocatedRule[]): readonly LocatedRule[] {
+  const taken = new Set(['watch'])
+  return rules.map(({ rule, location }) => {
+    let { name } = rule
+    for (let number = 2; taken.has(name); number++) name = `${rule.name.slice(0, 90)}-${number}`
+    taken.add(name)
+    return { rule: { ...rule, name }, location }
+  })
 }

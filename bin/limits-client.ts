@@ -120,8 +120,13 @@ function checked(name: string): string {
 }
 
 /** The fields of a limit as a reader sees them: `limit 3`, `match user=*`. */
-export function fieldsOf({ name, ...rule }: Rule): readonly string[] {
-  return Object.entries({ algorithm: 'token_bucket', ...rule }).map(([field, value]) => {
+export function fieldsOf({ name, envoy, ...rule }: Rule): readonly string[] {
+  const path = envoy?.path.map(({ key, value }) => (value === undefined ? key : `${key}=${value}`))
+  if (path?.length === 0) return ['holds the usage of all imported limits']
+  const descriptor = path === undefined ? {} : { descriptor: path.join(' > ') }
+  const fields = envoy?.unlimited === true ? { limit: 'none' } : { algorithm: 'token_bucket', ...rule }
+  const replaces = envoy?.replaces === undefined ? {} : { replaces: envoy.replaces }
+  return Object.entries({ ...fields, ...descriptor, ...replaces }).map(([field, value]) => {
     if (typeof value !== 'object') return `${field} ${value}`
     if (Array.isArray(value)) return `${field} ${value.join(' ')}`
     const pairs = Object.entries(value).map(([key, part]) => `${key}=${part}`)

@@ -225,34 +225,45 @@ descriptors:
   it('makes the limits of Envoy’s configuration in its domain', async () => {
     writeFileSync(file, TEXT)
     const line =
-      'rate limit remote_address: algorithm fixed_window, limit 10, window 1s, match remote_address=*'
+      'rate limit remote_address: algorithm fixed_window, limit 10, window 1s, descriptor remote_address'
     const dry = await say(`import ${file} --dry-run`)
-    expect(dry.notes).toEqual([`would create ${line}`, '1 rate limit in domain edge'])
+    expect(dry.notes.slice(1)).toEqual([`would create ${line}`, '2 imported rate limits in domain edge'])
     expect((await say('list --domain edge')).notes).toEqual(['no rate limits'])
-    expect((await say(`import ${file}`)).notes[0]).toBe(`created ${line}`)
+    expect((await say(`import ${file}`)).notes[1]).toBe(`created ${line}`)
     const asked = await say('check --descriptor remote_address=10.0.0.1 --domain edge')
     expect(asked.lines).toEqual(['allowed: 9 of 10 remaining in remote_address'])
+    expect((await say(`import ${file}`)).notes).toEqual(['2 imported rate limits in domain edge'])
   })
 
-  it('changes nothing where a part cannot be told, unless it is told to', async () => {
+  it('changes nothing if a line cannot be converted', async () => {
     writeFileSync(file, `${TEXT.replace('edge', 'part')}  - { key: a, rate_limit: { unit: blink } }\n`)
     const rejected = await say(`import ${file}`)
     expect(rejected.exitCode).toBe(1)
-    expect(rejected.notes[0]).toContain(
-      'unsupported descriptor in the Envoy configuration: a: rate_limit.unit must be one of',
-    )
+    expect(rejected.notes[0]).toContain(`${file}:5: unit must be one of`)
     expect((await say('list --domain part')).notes).toEqual(['no rate limits'])
-    expect((await say(`import ${file} --skip-unsupported`)).exitCode).toBe(0)
-    expect(jsonOf(await say('list --domain part --json'))).toHaveLength(1)
+  })
+
+  it('deletes the imported limits that are no longer in the file, and no others', async () => {
+    await say('set own --limit 1 --window 1s --match a=* --domain again')
+    writeFileSync(file, TEXT)
+    await say(`import ${file} --domain again`)
+    writeFileSync(file, TEXT.replace('remote_address', 'user'))
+    const { notes } = await say(`import ${file} --domain again`)
+    expect(notes[0]).toContain('warning: rate limit own in domain again was not imported')
+    expect(notes[2]).toBe('deleted rate limit remote_address: no longer in the file')
+    const names = ['own', 'envoy.counters', 'user'].map((name) => ({ name }))
+    expect(jsonOf(await say('list --domain again --json'))).toMatchObject(names)
+    writeFileSync(file, TEXT.replace('remote_address', 'own'))
+    expect((await say(`import ${file} --domain again`)).notes[0]).toContain(
+      `${file}:3: domain again already has a rate limit own that was not imported`,
+    )
   })
 
   it('says what is wrong with a file', async () => {
     writeFileSync(file, 'a: [')
-    expect((await say(`import ${file}`)).notes[0]).toContain(`cannot read ${file}: `)
+    expect((await say(`import ${file}`)).notes[0]).toContain(`${file}:1: invalid YAML`)
     expect((await say('import nowhere.yaml')).notes[0]).toContain('cannot read nowhere.yaml: ENOENT')
     writeFileSync(file, 'a: b')
-    expect((await say(`import ${file}`)).notes[0]).toContain(
-      'the file must contain a domain and a list of descriptors',
-    )
+    expect((await say(`import ${file}`)).notes[0]).toContain(`${file}:1: unknown key 'a'`)
   })
 })

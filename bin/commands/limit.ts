@@ -153,5 +153,5 @@ export function limitCommands(program: Command, wiring: Wiring): void {
   limitTopCommand(command('top <name>'), wiring)
   limitWatchCommand(command('watch'), wiring)
   limitSimulateCommand(group, wiring)
-  limitImportCommand(command('import <file>'), wiring)
+  limitImportCommand(command('import <files...>'), wiring)
 }

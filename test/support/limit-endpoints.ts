@@ -8,7 +8,7 @@ import type { LocalLimits } from '../../src/extensions/rate-limiter/local/local-
 import { checkCommand } from '../../src/extensions/rate-limiter/resp/check-command.ts'
 import { httpRequest } from './http-request.ts'
 
-/** What every endpoint reports about a check. */
+/** The part of a check result that every endpoint reports. */
 export interface Outcome {
   readonly allowed: boolean
   readonly remaining: number

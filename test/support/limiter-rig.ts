@@ -35,6 +35,12 @@ export class LimiterRig {
     for (const event of this.#log) this.#machine.apply(event)
   }
 
+  /** Replaces the log with a checkpoint of the machine. */
+  compactLog(): void {
+    const events = [...this.#machine.checkpoint()].filter((event) => event !== null)
+    this.#log.splice(0, this.#log.length, ...events)
+  }
+
   /** Has a command decided at once. */
   ask(command: LimiterCommand): Promise<LimiterReply> {
     const ticket = this.#ticket++

@@ -86,6 +86,15 @@ export class KeyedLimit {
     this.#meter = meter
   }
 
+  /** Runs `work` under another meter with the same row layout, for callers that bring their own limit. */
+  withMeter<Result>(meter: Meter, work: (keyed: this) => Result): Result {
+    const own = this.#meter
+    this.#meter = meter
+    const result = work(this)
+    this.#meter = own
+    return result
+  }
+
   /**
    * Switches to any other meter and key cap, and keeps the units that each key has used at `nowMs`. There can be
    * millions of keys, so each is converted on its next use or by `convertSome`, with the same result.

@@ -1,5 +1,5 @@
 import type { Verdict } from '../../base/rate/meter.ts'
-import type { Action, Lease, LimitCheck, Target } from './limit-check.ts'
+import type { Lease, LimitCheck, Target } from './limit-check.ts'
 import type { Rule } from './rule.ts'
 
 /** The answer to one check. */
@@ -36,7 +36,7 @@ export interface AskedLimit {
 }
 
 /** A limit, and the key for which it is asked. */
-interface Level<Limit> {
+export interface Level<Limit> {
   readonly limit: Limit
   readonly key: string
 }
@@ -81,7 +81,8 @@ export function checkLevels(
 ): CheckResult {
   const { cost, action, priority } = check
   if (levels.length === 0) return UNLIMITED
-  if (levels.length === 1 && action.kind === 'check') return checkOne(levels[0]!, check, nowMs)
+  if (levels.length === 1 && action.kind === 'check' && levels[0]!.limit.rule.envoy === undefined)
+    return checkOne(levels[0]!, check, nowMs)
   const isCheck = action.kind === 'check' || action.kind === 'consume'
   const asked = levels.map(({ limit, key }) => {
     const waitMs = limit.waitMs(key, isCheck ? cost : 0, priority, nowMs)
@@ -91,9 +92,10 @@ export function checkLevels(
   const isAllowed = refusing.length === 0
   const leases: Lease[] = []
   let tightest: (Verdict & { readonly limit: AskedLimit }) | null = null
+  let shadowed: (Verdict & { readonly limit: AskedLimit }) | null = null
   for (const { limit, key, waitMs } of asked) {
     const isCharged =
-      isCheck && cost > 0 && ((isAllowed && waitMs === 0) || chargesRejected(limit.rule, action))
+      isCheck && cost > 0 && ((isAllowed && waitMs === 0) || chargesRejected(limit.rule, check))
     if (isCharged) {
       const lease = limit.charge(key, cost, nowMs)
       if (lease !== null) leases.push({ name: limit.rule.name, lease })
@@ -101,17 +103,24 @@ export function checkLevels(
     const verdict = limit.verdict(key, waitMs, priority, nowMs)
     // One that was kept from charging by another has nothing to count.
     if (isCharged || (isCheck && cost > 0 && waitMs > 0)) limit.count(key, cost, verdict, nowMs)
-    if (limit.rule.shadow !== true && (tightest === null || isTighter(verdict, limit, tightest)))
-      tightest = { ...verdict, limit }
+    if (limit.rule.shadow === true) {
+      if (actsAsEnvoy(limit.rule, check)) shadowed = { ...verdict, allowed: true, retryAfterMs: 0, limit }
+    } else if (tightest === null || isTighter(verdict, limit, tightest)) tightest = { ...verdict, limit }
   }
+  tightest ??= shadowed
   if (tightest === null) return { ...UNLIMITED, leases }
   const { limit, ...verdict } = tightest
   return { ...verdict, rule: limit.rule, refusedBy: refusing.map((one) => one.limit.rule.name), leases }
 }
 
 /** Whether a limit charges a check that is rejected. A rejected request is not in progress, so it takes no slot. */
-function chargesRejected(rule: Rule, action: Action): boolean {
-  return action.kind === 'consume' && rule.algorithm !== 'concurrency'
+function chargesRejected(rule: Rule, check: LimitCheck): boolean {
+  return check.action.kind === 'consume' ? rule.algorithm !== 'concurrency' : actsAsEnvoy(rule, check)
+}
+
+/** Whether a limit must behave as in envoyproxy/ratelimit, which charges rejected hits and reports shadow limits. */
+function actsAsEnvoy(rule: Rule, { target }: LimitCheck): boolean {
+  return rule.envoy !== undefined && target.kind === 'descriptor' && target.envoy !== undefined
 }
 
 /** The same for one limit, as most checks have it: there may be very many, and this makes nothing that is not in the answer. */
@@ -155,6 +164,8 @@ export function levelsOf<Limit extends FoundLimit>(
   for (const { name, key } of target.levels) {
     const limit = limits.get(name)
     if (limit === undefined) return `rate limit ${name} does not exist`
+    if (limit.rule.envoy !== undefined)
+      return `rate limit ${name} was imported from Envoy and cannot be checked by name; send a descriptor`
     if (!levels.some((level) => level.limit === limit && level.key === key)) levels.push({ limit, key })
   }
   return levels

@@ -123,11 +123,11 @@ export class HeldLimit implements AskedLimit {
     return this.keyed.verdict(key, waitMs, reserved, nowMs)
   }
 
-  count(key: string, cost: number, verdict: Verdict, nowMs: number): void {
+  count(key: string, cost: number, verdict: Verdict, nowMs: number, size = this.size): void {
     const { allowed } = verdict
     this.topKeys.add(key, cost, allowed, nowMs)
     if (allowed) this.#counts.allowed++
-    const notable = notableOf(this.rule, this.size, verdict)
+    const notable = notableOf(this.rule, size, verdict)
     if (notable !== null) this.#notable(key, notable, 1)
   }
 

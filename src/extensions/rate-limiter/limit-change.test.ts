@@ -92,7 +92,7 @@ describe('a changed limit', () => {
     const { rig, set, send } = limitOf({ ...definition, limit: 3 })
     const leases = [await send({}), await send({}), await send({})]
     set({ ...definition, limit: 1 })
-    rig.environment.advance(1_000)
+    rig.compactLog()
     rig.replaceLeader()
     for (const { lease } of leases.toReversed()) {
       expect(await send({})).toMatchObject({ allowed: false })

@@ -6,6 +6,7 @@ import {
   oneOf,
   wholeNumber,
 } from '../../base/rate/definition.ts'
+import type { RlsEntry } from './envoy/rls-messages.ts'
 import { ENTRIES_MAX, isName, isRecordOf, isText, NAME_FORM } from './rule.ts'
 
 /** A place in a limit of `concurrency`, for whoever gives it back. */
@@ -17,7 +18,15 @@ export interface Lease {
 /** The limits that a check is about: named ones with a key each, or all that count these descriptors. */
 export type Target =
   | { readonly kind: 'levels'; readonly levels: readonly { readonly name: string; readonly key: string }[] }
-  | { readonly kind: 'descriptor'; readonly descriptor: Readonly<Record<string, string>> }
+  | {
+      readonly kind: 'descriptor'
+      readonly descriptor: Readonly<Record<string, string>>
+      /** Present if the check is one descriptor of an Envoy request. Only imported limits use it. */
+      readonly envoy?: {
+        readonly entries: readonly RlsEntry[]
+        readonly override: { readonly limit: number; readonly window: string } | null
+      }
+    }
 
 export const ACTIONS = ['check', 'refund', 'penalty', 'reset', 'block', 'release'] as const
 

@@ -8,7 +8,9 @@ import { StateMap } from '../../machine/state-map.ts'
 import type { DefinitionStatus, DenialOf } from '../../machine/system/service-access.ts'
 import type { SystemDecision, SystemMachine, SystemNow } from '../../machine/system/system-machine.ts'
 import type { SystemSample } from '../../machine/system/system-metric.ts'
-import { type CheckResult, checkLevels, levelsOf, TURN_WORK_MAX, workOf } from './check-limits.ts'
+import type { CheckResult } from './check-limits.ts'
+import { type CheckProgress, checkSome } from './check-turn.ts'
+import { ImportedLimits } from './envoy/imported-limits.ts'
 import { type Exchange, type Exchanged, Exchanges } from './exchange.ts'
 import type { KeyUse } from './frequent-keys.ts'
 import { HeldLimit, type LimitCounts, type Tell } from './held-limit.ts'
@@ -50,7 +52,7 @@ interface CheckCommand {
   readonly kind: 'check'
   readonly checks: readonly LimitCheck[]
   /** The results by now, the ticket to answer, and what is to be written down with that, where it took more than one turn. */
-  readonly begun?: { readonly results: CheckResult[]; readonly asked: number; readonly used: UsedKeys | null }
+  readonly begun?: CheckProgress
 }
 
 /** Checks that bring their limits along. */
@@ -128,6 +130,8 @@ const MEMORY_BYTES_MAX = 128 * 1024 * 1024
  */
 export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEvent, LimiterReply> {
   readonly #domains = new StateMap<string, StateMap<string, HeldLimit>>()
+  /** By domain. Built for the first check after a change. */
+  readonly #imported = new Map<string, ImportedLimits>()
   readonly #memory = new ByteAccount(MEMORY_BYTES_MAX)
   readonly #clock = new SteadyClock()
   #nowMs = 0
@@ -229,7 +233,10 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
     const { domain, name } = event
     const limits = this.#domains.get(domain)
     const limit = limits?.get(name)
-    if (event.kind !== 'use') this.#changeCount++
+    if (event.kind !== 'use') {
+      this.#changeCount++
+      this.#imported.delete(domain)
+    }
     switch (event.kind) {
       case 'use':
         for (const row of event.rows) limit?.keyed.restore(row)
@@ -336,31 +343,23 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
   /** Answers many checks over several turns, so that nobody else waits for long. */
   #check(domain: string, { checks, begun }: CheckCommand, ticket: number, now: SystemNow): Decision {
     const limits = this.#domains.get(domain) ?? NO_LIMITS
-    const { results, asked, used } = begun ?? {
+    const progress = begun ?? {
       results: [],
       asked: ticket,
       used: now.isKept(ticket) ? new UsedKeys() : null,
+      replaced: { names: new Set<string>(), checkCount: 0 },
     }
-    for (let work = 0; results.length < checks.length && work < TURN_WORK_MAX; ) {
-      const check = checks[results.length]!
-      const levels = levelsOf(limits, check.target)
-      work += workOf(check.target, typeof levels === 'string' ? [] : levels, limits.size)
-      if (typeof levels === 'string') results.push({ error: levels })
-      else {
-        for (const { limit, key } of levels) {
-          used?.add(limit, key)
-          limit.act(key, check.action, check.cost, this.#nowMs)
-        }
-        results.push(checkLevels(levels, check, this.#nowMs))
-      }
-    }
+    const { results, asked, used } = progress
+    const imported = this.#imported.get(domain) ?? ImportedLimits.of(limits)
+    if (imported !== null) this.#imported.set(domain, imported)
+    checkSome(limits, imported, checks, progress, this.#nowMs)
     const timers = this.#timersOfUse(domain)
     if (results.length === checks.length) {
       const reply = { results, nowMs: this.#nowMs }
       const events = used === null ? [] : this.#eventsOf(domain, used)
       return { events, replies: [{ ticket: asked, reply, isVolatile: true }], timers }
     }
-    const command: LimiterCommand = { kind: 'check', domain, checks, begun: { results, asked, used } }
+    const command: LimiterCommand = { kind: 'check', domain, checks, begun: progress }
     return { events: [], timers: [...timers, { key: `check ${asked}`, delayMs: 0, command }] }
   }
 

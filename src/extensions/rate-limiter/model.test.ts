@@ -105,6 +105,7 @@ describe.each(DEFINITIONS)('%j', (definition) => {
       await trial.step(trial.endpoints[trial.random(ENDPOINT_COUNT)]!)
       if (step % 10 !== 0) continue
       trial.rig.environment.advance(1_000)
+      if (step % 30 === 0) trial.rig.compactLog()
       trial.rig.replaceLeader()
     }
   })

@@ -13,7 +13,9 @@ import {
 } from '../../base/rate/definition.ts'
 import type { KeyedLimit } from '../../base/rate/keyed-limit.ts'
 import type { Meter } from '../../base/rate/meter.ts'
+import { WindowMeter } from '../../base/rate/window-meter.ts'
 import type { Right } from '../../base/rights.ts'
+import { COUNTERS_NAME, IMPORTED_FIELDS, type ImportedDescriptor } from './envoy/imported-rule.ts'
 
 /** A limit with a name, and whom it concerns; see docs/guides/rate-limiting.md. */
 export interface Rule extends LimitDefinition {
@@ -34,9 +36,12 @@ export interface Rule extends LimitDefinition {
   readonly mode?: (typeof MODES)[number]
   /** The length within which a broker that decides itself tells the leader what it has let pass. */
   readonly sync?: string
+  /** Set by `limit import`: the Envoy descriptor that this limit applies to. */
+  readonly envoy?: ImportedDescriptor
 }
 
 export const MODES = ['strict', 'leased', 'eventual'] as const
+const WINDOW_MS_MAX = 366 * 86_400_000
 const SYNC_MS_MIN = 10
 const SYNC_MS_MAX = 10_000
 const SYNC_MS_DEFAULT = 100
@@ -72,6 +77,7 @@ export function isRecordOf(value: unknown, isRight: (value: unknown) => boolean)
 const RULE_FIELDS: Fields<keyof Rule> = {
   ...LIMIT_FIELDS,
   name: { isRight: isName, form: NAME_FORM },
+  envoy: IMPORTED_FIELDS.envoy,
   match: {
     // An empty one would concern nobody, though it looks as if it did everybody.
     isRight: (value) => isRecordOf(value, isText) && Object.keys(value as object).length > 0,
@@ -99,12 +105,18 @@ const RULE_FIELDS: Fields<keyof Rule> = {
   },
 }
 
+const { shadow, events, on_error, keys } = RULE_FIELDS
+const IMPORTED_RULE_FIELDS = { name: RULE_FIELDS.name, ...IMPORTED_FIELDS, shadow, events }
+const COUNTERS_FIELDS = { name: RULE_FIELDS.name, ...IMPORTED_FIELDS, events, on_error, keys }
+
 /** The rule of this name that `body` describes, or what is wrong with it, for whoever wrote it. */
 export function readRule(name: string, body: unknown): Rule | string {
   if (!isName(name)) return `the rate limit name must ${NAME_FORM}`
   if (name === WATCH)
     return `the rate limit name "${WATCH}" is reserved for GET /v1/limits/${WATCH}; choose another name`
-  const problem = fieldProblem(body, RULE_FIELDS)
+  const isImported = typeof body === 'object' && body !== null && 'envoy' in body
+  const importedFields = name === COUNTERS_NAME ? COUNTERS_FIELDS : IMPORTED_RULE_FIELDS
+  const problem = fieldProblem(body, isImported ? importedFields : RULE_FIELDS)
   if (problem !== null) return problem
   const given = body as Partial<Rule>
   if (given.name !== undefined && given.name !== name)
@@ -112,6 +124,12 @@ export function readRule(name: string, body: unknown): Rule | string {
   if (given.replaces !== undefined && given.match === undefined)
     return 'in a rate limit, the field "replaces" requires the field "match", because it only overrides other limits that match the same request attributes'
   const amount = given as LimitDefinition
+  if ((name === COUNTERS_NAME) !== (given.envoy?.path.length === 0))
+    return `the rate limit name "${COUNTERS_NAME}" and an empty envoy.path are reserved for \`millrace limit import\`, and require each other`
+  if (isImported)
+    return given.algorithm === undefined || given.limit === undefined || given.window === undefined
+      ? 'an imported rate limit requires the fields algorithm, limit and window'
+      : { name, ...amount }
   return limitProblem(given) ?? modeProblem(amount) ?? { name, ...amount }
 }
 
@@ -149,6 +167,8 @@ export function fullMsOf(rule: LimitDefinition): number {
  * the leases that a `concurrency` limit can hold, which exceeds its limit after that was lowered.
  */
 export function meterOfRule(rule: Rule, slotCount = rule.limit): Meter {
+  // Its rows belong to windows of different lengths, and each must last until its own end.
+  if (rule.envoy?.path.length === 0) return new WindowMeter(rule.limit, (nowMs) => nowMs + WINDOW_MS_MAX)
   if (rule.algorithm === 'concurrency') return meterOf(rule, slotCount - rule.limit)
   return meterOf(rule, rule.mode === 'eventual' ? Math.max(rule.limit, rule.burst ?? 0) : undefined)
 }

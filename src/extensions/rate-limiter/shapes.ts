@@ -2,6 +2,8 @@ import type { JsonSchema } from '../../base/http-route.ts'
 import { exactObject, object, ownershipMembers } from '../../base/json-shapes.ts'
 import { ALGORITHMS, AMOUNT_MAX, LENGTH } from '../../base/rate/definition.ts'
 import { HEADER_FORMS } from './check-headers.ts'
+import { REQUESTS_MAX } from './envoy/imported-rule.ts'
+import { IMPORTED_DESCRIPTOR } from './envoy/imported-shape.ts'
 import { ACTIONS } from './limit-check.ts'
 import { ENTRIES_MAX, MODES, NAME, TEXT_LENGTH_MAX } from './rule.ts'
 
@@ -80,9 +82,9 @@ const RULE_MEMBERS: Readonly<Record<string, JsonSchema>> = {
       'The rate-limiting algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`.',
   },
   limit: wholeNumber(
-    1,
-    AMOUNT_MAX,
-    'The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time.',
+    0,
+    REQUESTS_MAX,
+    'The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. From 1 to 1,000,000,000, except in a limit that was imported from Envoy.',
   ),
   window: {
     type: 'string',
@@ -159,6 +161,7 @@ const RULE_MEMBERS: Readonly<Record<string, JsonSchema>> = {
     description:
       'How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter.',
   },
+  envoy: IMPORTED_DESCRIPTOR,
   keys: wholeNumber(
     1,
     10_000_000,

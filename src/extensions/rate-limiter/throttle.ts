@@ -46,15 +46,12 @@ export function throttleAll(
   asked: readonly Throttle[],
   nowMs: number,
 ): readonly Throttled[] {
-  const { keyed } = limit
-  const { meter } = keyed
-  const results = asked.map(({ key, limit: perWindow, windowMs, burst, cost }): Throttled => {
-    keyed.changeMeter(new BucketMeter(perWindow, windowMs, burst))
-    const verdict = keyed.check(key, cost, nowMs)
-    if (cost > 0) limit.count(key, cost, verdict, nowMs)
-    const { allowed, remaining, retryAfterMs } = verdict
-    return { allowed, remaining, retryAfterMs, fullMs: keyed.waitMs(key, burst, 0, nowMs) }
-  })
-  keyed.changeMeter(meter)
-  return results
+  return asked.map(({ key, limit: perWindow, windowMs, burst, cost }) =>
+    limit.keyed.withMeter(new BucketMeter(perWindow, windowMs, burst), (keyed): Throttled => {
+      const verdict = keyed.check(key, cost, nowMs)
+      if (cost > 0) limit.count(key, cost, verdict, nowMs)
+      const { allowed, remaining, retryAfterMs } = verdict
+      return { allowed, remaining, retryAfterMs, fullMs: keyed.waitMs(key, burst, 0, nowMs) }
+    }),
+  )
 }

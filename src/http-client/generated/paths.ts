@@ -326,6 +326,33 @@ export type Compactions = {
   "partitions": (Compaction)[]
 }
 
+export type EnvoyWildcard = {
+  /** Among the wildcards of one level, the lowest that matches wins. */
+  "order": number
+  /** If true, every `*` is a wildcard, instead of only the last character. */
+  "anywhere"?: boolean
+  /** If true, all matching values share one counter. */
+  "shared"?: boolean
+}
+
+export type EnvoyDescriptorLevel = {
+  "key": string
+  "value"?: string
+  "wildcard"?: EnvoyWildcard
+}
+
+/** Set by `millrace limit import`: the Envoy descriptor that the rate limit applies to. */
+export type EnvoyDescriptor = {
+  /** The nested Envoy descriptors that lead to the rate limit, from the top level down. */
+  "path": (EnvoyDescriptorLevel)[]
+  /** The name of the rate limit in the Envoy configuration. */
+  "name"?: string
+  /** The Envoy names of rate limits to skip in a request that matches this one. */
+  "replaces"?: (string)[]
+  /** If true, matching Envoy descriptors are always allowed. */
+  "unlimited"?: boolean
+}
+
 /** Statistics of the rate limit. They restart at 0 after a broker restart or a failover. */
 export type LimitCounts = {
   /** The number of allowed rate limit checks. */
@@ -348,7 +375,7 @@ export type LimitWithCounts = {
   "name": string
   /** The rate-limiting algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
   "algorithm"?: "token_bucket" | "gcra" | "fixed_window" | "sliding_log" | "sliding_counter" | "concurrency" | "leaky_bucket" | "sliding_window"
-  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. */
+  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. From 1 to 1,000,000,000, except in a limit that was imported from Envoy. */
   "limit": number
   /** The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`. */
   "window"?: string
@@ -382,6 +409,7 @@ export type LimitWithCounts = {
   "mode"?: "strict" | "leased" | "eventual"
   /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
   "sync"?: string
+  "envoy"?: EnvoyDescriptor
   /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
   "keys"?: number
   "counts": LimitCounts
@@ -402,7 +430,7 @@ export type LimitDefinition = {
   "name"?: string
   /** The rate-limiting algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
   "algorithm"?: "token_bucket" | "gcra" | "fixed_window" | "sliding_log" | "sliding_counter" | "concurrency" | "leaky_bucket" | "sliding_window"
-  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. */
+  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. From 1 to 1,000,000,000, except in a limit that was imported from Envoy. */
   "limit": number
   /** The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`. */
   "window"?: string
@@ -436,6 +464,7 @@ export type LimitDefinition = {
   "mode"?: "strict" | "leased" | "eventual"
   /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
   "sync"?: string
+  "envoy"?: EnvoyDescriptor
   /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
   "keys"?: number
 }
@@ -446,7 +475,7 @@ export type Limit = {
   "name": string
   /** The rate-limiting algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
   "algorithm"?: "token_bucket" | "gcra" | "fixed_window" | "sliding_log" | "sliding_counter" | "concurrency" | "leaky_bucket" | "sliding_window"
-  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. */
+  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. From 1 to 1,000,000,000, except in a limit that was imported from Envoy. */
   "limit": number
   /** The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`. */
   "window"?: string
@@ -480,6 +509,7 @@ export type Limit = {
   "mode"?: "strict" | "leased" | "eventual"
   /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
   "sync"?: string
+  "envoy"?: EnvoyDescriptor
   /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
   "keys"?: number
 }
@@ -637,8 +667,16 @@ export type DescriptorEntry = {
   "value"?: string
 }
 
+export type RateLimitOverride = {
+  /** The requests that the override allows per unit. */
+  "requestsPerUnit"?: number
+  /** SECOND, MINUTE, HOUR, DAY, MONTH or YEAR. */
+  "unit"?: string
+}
+
 export type RateLimitDescriptor = {
   "entries"?: (DescriptorEntry)[]
+  "limit"?: RateLimitOverride
   /** The rate limit cost for this Envoy descriptor only. It is charged even if it exceeds the remaining quota. 0 reads the quota without using it. */
   "hitsAddend"?: number
   /** If true, the cost (`hitsAddend`) is refunded to the rate limit instead of charged. */
@@ -648,7 +686,7 @@ export type RateLimitDescriptor = {
 export type RateLimitRequest = {
   /** The domain (namespace) of the rate limits. */
   "domain"?: string
-  /** The Envoy descriptors (lists of request attributes) to check. Each is checked independently against every rate limit whose `match` field it satisfies. */
+  /** The Envoy descriptors (lists of request attributes) to check. Each is checked against the imported limits and against every rate limit whose `match` field it satisfies. */
   "descriptors"?: (RateLimitDescriptor)[]
   /** The rate limit quota charged for each Envoy descriptor. If 0 or omitted, the cost is 1. */
   "hitsAddend"?: number

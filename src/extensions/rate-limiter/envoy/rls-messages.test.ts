@@ -24,7 +24,7 @@ function requestOf(value: object): Buffer {
 }
 
 describe("Envoy's request", () => {
-  it('is read, but for what is of no use here', () => {
+  it('is read with all its fields', () => {
     const entries = [
       { key: 'remote_address', value: '10.0.0.1' },
       { key: 'path', value: '/ä' },
@@ -39,7 +39,12 @@ describe("Envoy's request", () => {
     expect(readRlsRequest(message)).toEqual({
       domain: 'edge',
       descriptors: [
-        { entries, hitsAddend: null, isNegativeHits: false },
+        {
+          entries,
+          hitsAddend: null,
+          isNegativeHits: false,
+          override: { requestsPerUnit: 5, unit: 'SECOND' },
+        },
         { entries: [{ key: 'generic_key', value: '' }], hitsAddend: 700, isNegativeHits: true },
         { entries: [], hitsAddend: 0, isNegativeHits: false },
       ],

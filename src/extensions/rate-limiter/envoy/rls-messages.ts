@@ -14,6 +14,8 @@ export interface RlsDescriptor {
   readonly hitsAddend: number | null
   /** Gives the hits back. */
   readonly isNegativeHits: boolean
+  /** The limit that Envoy wants in place of the configured one. `unit` is null if it is missing or unknown. */
+  readonly override?: { readonly requestsPerUnit: number; readonly unit: RlsUnit | null }
 }
 
 export interface RlsEntry {
@@ -28,6 +30,12 @@ type RlsCode = keyof typeof CODES
 /** The numbers of RateLimitResponse.RateLimit.Unit. */
 const UNITS = { SECOND: 1, MINUTE: 2, HOUR: 3, DAY: 4, MONTH: 5, YEAR: 6, WEEK: 7 } as const
 export type RlsUnit = keyof typeof UNITS
+
+/** Returns the unit with this name or number, or null. */
+export function unitOf(given: unknown): RlsUnit | null {
+  const found = Object.entries(UNITS).find(([name, number]) => given === name || given === number)
+  return found === undefined ? null : (found[0] as RlsUnit)
+}
 
 /** Envoy's RateLimitResponse.DescriptorStatus. */
 export interface RlsStatus {
@@ -53,7 +61,8 @@ const FIELDS_MAX = 1_000
  * The request in a message of protobuf; null: it is none.
  *
  *     RateLimitRequest     1 domain, 2 descriptors…, 3 hits_addend
- *     RateLimitDescriptor  1 entries…, 3 hits_addend (a message with 1 value), 4 is_negative_hits
+ *     RateLimitDescriptor  1 entries…, 2 limit, 3 hits_addend (a message with 1 value), 4 is_negative_hits
+ *     RateLimitOverride    1 requests_per_unit, 2 unit
  *     Entry                1 key, 2 value
  */
 export function readRlsRequest(message: Buffer): RlsRequest | null {
@@ -80,17 +89,20 @@ function readDescriptor(message: Buffer): RlsDescriptor | null {
   const entries: RlsEntry[] = []
   let hitsAddend: number | null = null
   let isNegativeHits = false
+  let override: RlsDescriptor['override']
   for (const { number, value } of fields) {
     if (number === 4 && typeof value === 'number') isNegativeHits = value !== 0
-    if ((number !== 1 && number !== 3) || typeof value === 'number') continue
+    if (number > 3 || typeof value === 'number') continue
     const inner = protobufFields(value, FIELDS_MAX)
     if (inner === null) return null
     const last = (wanted: number) => inner.findLast((field) => field.number === wanted)?.value
     const hits = last(1)
     if (number === 3) hitsAddend = typeof hits === 'number' ? hits : 0
+    else if (number === 2)
+      override = { requestsPerUnit: typeof hits === 'number' ? hits : 0, unit: unitOf(last(2)) }
     else entries.push({ key: String(last(1) ?? ''), value: String(last(2) ?? '') })
   }
-  return { entries, hitsAddend, isNegativeHits }
+  return { entries, hitsAddend, isNegativeHits, ...(override && { override }) }
 }
 
 /**

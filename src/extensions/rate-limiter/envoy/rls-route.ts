@@ -3,7 +3,7 @@ import { DESCRIBED_AS, type HttpRoute, type JsonSchema, jsonAnswer } from '../..
 import type { LocalLimits } from '../local/local-limits.ts'
 import { DOCS } from '../route-docs.ts'
 import { RlsCheck } from './rls-check.ts'
-import { overallCode, type RlsDescriptor, type RlsEntry, type RlsStatus } from './rls-messages.ts'
+import { overallCode, type RlsDescriptor, type RlsEntry, type RlsStatus, unitOf } from './rls-messages.ts'
 
 /** A number as proto3 has it in JSON, which may be text. */
 function hits(description: string): JsonSchema {
@@ -31,6 +31,11 @@ interface RequestBody {
 
 interface DescriptorBody {
   readonly entries?: readonly Partial<RlsEntry>[]
+  readonly limit?: {
+    readonly requestsPerUnit?: number | string
+    readonly requests_per_unit?: number | string
+    readonly unit?: number | string
+  }
   readonly hitsAddend?: number | string
   readonly hits_addend?: number | string
   readonly isNegativeHits?: boolean
@@ -52,9 +57,21 @@ function message(
 }
 
 const ENTRY: JsonSchema = { title: 'DescriptorEntry', type: 'object', properties: { key: TEXT, value: TEXT } }
+const REQUESTS = hits('The requests that the override allows per unit.')
+const UNIT: JsonSchema = { type: 'string', description: 'SECOND, MINUTE, HOUR, DAY, MONTH or YEAR.' }
+const OVERRIDE = message(
+  'RateLimitOverride',
+  { requestsPerUnit: REQUESTS, unit: { type: ['string', 'integer'], [DESCRIBED_AS]: UNIT } },
+  { requests_per_unit: REQUESTS },
+)
 const DESCRIPTOR = message(
   'RateLimitDescriptor',
-  { entries: { type: 'array', items: ENTRY }, hitsAddend: OWN_HITS, isNegativeHits: IS_NEGATIVE },
+  {
+    entries: { type: 'array', items: ENTRY },
+    limit: OVERRIDE,
+    hitsAddend: OWN_HITS,
+    isNegativeHits: IS_NEGATIVE,
+  },
   { hits_addend: OWN_HITS, is_negative_hits: IS_NEGATIVE },
 )
 const REQUEST: JsonSchema = {
@@ -65,7 +82,7 @@ const REQUEST: JsonSchema = {
       descriptors: {
         type: 'array',
         description:
-          'The Envoy descriptors (lists of request attributes) to check. Each is checked independently against every rate limit whose `match` field it satisfies.',
+          'The Envoy descriptors (lists of request attributes) to check. Each is checked against the imported limits and against every rate limit whose `match` field it satisfies.',
         items: DESCRIPTOR,
       },
       hitsAddend: HITS,
@@ -146,10 +163,12 @@ export function rlsRoute(limits: LocalLimits): HttpRoute {
 
 function descriptorOf(body: DescriptorBody): RlsDescriptor {
   const { entries = [], hitsAddend = body.hits_addend, isNegativeHits = body.is_negative_hits } = body
+  const { requestsPerUnit = body.limit?.requests_per_unit ?? 0, unit } = body.limit ?? {}
   return {
     entries: entries.map(({ key = '', value = '' }) => ({ key, value })),
     hitsAddend: hitsAddend === undefined ? null : Number(hitsAddend),
     isNegativeHits: isNegativeHits === true,
+    ...(body.limit && { override: { requestsPerUnit: Number(requestsPerUnit), unit: unitOf(unit) } }),
   }
 }
 

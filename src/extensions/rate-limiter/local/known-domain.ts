@@ -3,6 +3,7 @@ import type { Environment, Timer } from '../../../base/environment.ts'
 import { isRefused } from '../../../machine/answers.ts'
 import type { SystemPort } from '../../../machine/system/system.ts'
 import { type CheckResult, checkLevels, levelsFor, levelsOf, workOf } from '../check-limits.ts'
+import { COUNTERS_NAME } from '../envoy/imported-rule.ts'
 import type { Exchanged, KeyReport } from '../exchange.ts'
 import type { LimitCheck, Target } from '../limit-check.ts'
 import type { LimiterCommand, LimiterReply } from '../machine.ts'
@@ -127,6 +128,8 @@ export class KnownDomain {
   }
 
   #decide(check: LimitCheck): CheckResult | null {
+    // Only the leader evaluates imported limits, and it needs all descriptors of a request.
+    if (check.target.kind === 'descriptor' && this.#limits.has(COUNTERS_NAME)) return null
     const found = levelsOf(this.#limits, check.target)
     this.#work += workOf(check.target, typeof found === 'string' ? [] : found, this.#limits.size)
     if (typeof found === 'string' || found.length === 0) return null
@@ -146,7 +149,10 @@ export class KnownDomain {
     const found =
       target.kind === 'levels'
         ? target.levels.map(({ name }) => this.#limits.get(name))
-        : levelsFor(this.#limits, target.descriptor).map(({ limit }) => limit)
+        : [
+            ...levelsFor(this.#limits, target.descriptor).map(({ limit }) => limit),
+            this.#limits.get(COUNTERS_NAME),
+          ]
     return found.some((limit) => limit?.rule.on_error === 'deny')
   }
 
