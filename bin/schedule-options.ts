@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander'
 import type { TimeZone } from '../src/base/time-zone.ts'
+import { DIALECT_NAMES, type DialectName } from '../src/extensions/scheduler/cron/dialect.ts'
 import { parseSchedule, type ScheduleSettings } from '../src/extensions/scheduler/cron/parse-schedule.ts'
 import { DST_MODES, type DstMode, type Schedule } from '../src/extensions/scheduler/cron/schedule.ts'
 import { ScheduleFault } from '../src/extensions/scheduler/cron/schedule-fault.ts'
@@ -10,6 +11,7 @@ import { parseDuration } from './time.ts'
 
 /** The options that say when a schedule runs, beside its pattern. */
 export interface ScheduleOptions {
+  readonly dialect?: DialectName
   readonly zone?: string
   readonly dst?: DstMode
   readonly name?: string
@@ -20,12 +22,15 @@ export interface ScheduleOptions {
   readonly limit?: number
 }
 
-/** Adds the option that says by which clocks a pattern is read. */
+/** Adds the options for the dialect and time zone of a pattern. */
 export function withZoneOption(command: Command): Command {
-  return command.option(
-    '--zone <name>',
-    'IANA time zone of the cron pattern, such as Europe/Berlin (default: UTC)',
-  )
+  const dialect = new Option(
+    '--dialect <name>',
+    'cron syntax of the pattern; required if the dialects disagree about its meaning',
+  ).choices(DIALECT_NAMES)
+  return command
+    .addOption(dialect)
+    .option('--zone <name>', 'IANA time zone of the cron pattern, such as Europe/Berlin (default: UTC)')
 }
 
 /** Adds the options that a pattern is read with. */
@@ -40,7 +45,7 @@ export function withPatternOptions(command: Command): Command {
 export function withTimesOptions(command: Command): Command {
   const dst = new Option(
     '--dst <mode>',
-    'how to handle run times that daylight saving time skips or repeats (default: vixie, as in Vixie cron)',
+    'how to handle run times that daylight saving time skips or repeats (default: vixie, as in Vixie cron, or as in the --dialect)',
   ).choices(DST_MODES)
   return command
     .addOption(dst)
@@ -57,9 +62,9 @@ export function withTimesOptions(command: Command): Command {
 
 /** The schedule that a command line describes. A time without a zone is one of the schedule's own. */
 export function scheduleOf(pattern: string, options: ScheduleOptions): Schedule {
-  const { zone, dst, name, exclude, limit } = options
+  const { dialect, zone, dst, name, exclude, limit } = options
   const zones = new Zones()
-  const settings = { zone, dst, name }
+  const settings = { dialect, zone, dst, name }
   const plain = read(pattern, settings, zones)
   const { jitter = '0s' } = options
   const jitterMs = parseDuration(jitter)

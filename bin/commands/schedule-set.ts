@@ -103,6 +103,7 @@ function definitionOf(id: string, pattern: string, options: SetOptions): Definit
   })
   const definition = given({
     pattern,
+    dialect: options.dialect,
     zone,
     dst,
     jitter_ms: jitter === undefined ? undefined : parseDuration(jitter),

@@ -86,7 +86,7 @@ function patternsFor({ zone, fromMs, patternCount, unit, seed }: Watch): Watched
   while (found.length < patternCount) {
     const pattern = maker.make(unit === 'second')
     const modes = DST_MODES.flatMap((dst) => {
-      const schedule = parseSchedule(pattern.text, { zone, dst }, zones)
+      const schedule = parseSchedule(pattern.text, { dialect: 'millrace', zone, dst }, zones)
       if (!(schedule instanceof ScheduleFault))
         return [{ dst, schedule, nextMs: nextRun(schedule, fromMs - 1) }]
       if (/^the (pattern|schedule) would never run/.test(schedule.message)) return []

@@ -1,5 +1,6 @@
 import type { Owner } from '../../base/owner.ts'
 import { TIME_FORM, timeOf } from '../../base/time-text.ts'
+import type { DialectName } from './cron/dialect.ts'
 import { nextRun } from './cron/next-run.ts'
 import { parseSchedule } from './cron/parse-schedule.ts'
 import type { DstMode, Schedule } from './cron/schedule.ts'
@@ -70,6 +71,7 @@ export interface Target {
 /** A schedule as a client gives it, and is shown it again. */
 export interface Definition {
   readonly pattern: string
+  readonly dialect?: DialectName
   readonly zone?: string
   readonly dst?: DstMode
   readonly jitter_ms?: number
@@ -133,7 +135,8 @@ export function readDefinition(
 
 /** The times of a definition that `readDefinition` has read. */
 export function timetableOf({ id, definition, endMs }: NamedDefinition, zones: Zones): Schedule {
-  const schedule = parse(id, definition, endMs, undefined, zones)
+  // A stored pattern keeps its meaning, even if it would be rejected as ambiguous today.
+  const schedule = parse(id, { dialect: 'millrace', ...definition }, endMs, undefined, zones)
   // Zones are renamed and given up now and then: what can't be read any more does not run.
   return schedule instanceof ScheduleFault ? (parseSchedule('@manually', {}, zones) as Schedule) : schedule
 }
@@ -141,8 +144,8 @@ export function timetableOf({ id, definition, endMs }: NamedDefinition, zones: Z
 /** Whether two definitions have the same times. */
 export function isSameTiming(one: NamedDefinition, other: NamedDefinition): boolean {
   const timing = ({ definition, endMs }: NamedDefinition) => {
-    const { pattern, zone, dst, jitter_ms: jitterMs, exclude, start, end, limit } = definition
-    return JSON.stringify([pattern, zone, dst, jitterMs, exclude, start, end, limit, endMs])
+    const { pattern, dialect, zone, dst, jitter_ms: jitterMs, exclude, start, end, limit } = definition
+    return JSON.stringify([pattern, dialect, zone, dst, jitterMs, exclude, start, end, limit, endMs])
   }
   return timing(one) === timing(other)
 }
@@ -157,13 +160,23 @@ export function nextRuns(schedule: Schedule, afterMs: number, count: number): re
 
 function parse(
   id: string,
-  { pattern, zone, dst, jitter_ms: jitterMs, exclude, start }: Definition,
+  { pattern, dialect, zone, dst, jitter_ms: jitterMs, exclude, start }: Definition,
   endMs: number | null,
   limit: number | undefined,
   zones: Zones,
 ): Schedule | ScheduleFault {
   const startMs = timeOf(start) ?? undefined
-  const settings = { name: id, zone, dst, jitterMs, exclude, startMs, endMs: endMs ?? undefined, limit }
+  const settings = {
+    name: id,
+    dialect,
+    zone,
+    dst,
+    jitterMs,
+    exclude,
+    startMs,
+    endMs: endMs ?? undefined,
+    limit,
+  }
   return parseSchedule(pattern, settings, zones)
 }
 

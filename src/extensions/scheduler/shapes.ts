@@ -1,5 +1,6 @@
 import type { JsonSchema } from '../../base/http-route.ts'
 import { CURSOR, exactObject, NEXT_PAGE, OWNER, pageLimit, withOptional } from '../../base/json-shapes.ts'
+import { DIALECT_NAMES } from './cron/dialect.ts'
 import { DST_MODES } from './cron/schedule.ts'
 import { OUTCOMES } from './dag/dependencies.ts'
 import { MISFIRE_POLICIES, OVERLAP_POLICIES } from './definition.ts'
@@ -167,6 +168,12 @@ const DEFINITION = {
     description:
       'When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`.',
   },
+  dialect: {
+    type: 'string',
+    enum: DIALECT_NAMES,
+    description:
+      'The cron syntax of `pattern` and `exclude`: `unix` (Vixie cron), `kubernetes` (CronJob), `quartz` or `millrace`. If you omit it, `millrace` is used, and a pattern that has another meaning in another dialect is rejected.',
+  },
   zone: {
     type: 'string',
     description: "The IANA time zone of the schedule's cron pattern, such as `Europe/Berlin`. Default: UTC.",
@@ -175,7 +182,7 @@ const DEFINITION = {
     type: 'string',
     enum: DST_MODES,
     description:
-      'How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron).',
+      'How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron), or the behaviour of Kubernetes or Quartz with those dialects.',
   },
   jitter_ms: {
     type: 'integer',

@@ -24,9 +24,9 @@ export class Timetables {
 
   /** null: nobody else has these times. */
   #sharedOf(named: NamedDefinition): Schedule | null {
-    const { pattern, zone, dst, jitter_ms: jitterMs, exclude = [], start } = named.definition
+    const { pattern, dialect, zone, dst, jitter_ms: jitterMs, exclude = [], start } = named.definition
     if ([pattern, ...exclude].some((text) => FROM_NAME.test(text))) return null
-    const timing = JSON.stringify([pattern, zone, dst, jitterMs, exclude, start, named.endMs])
+    const timing = JSON.stringify([pattern, dialect, zone, dst, jitterMs, exclude, start, named.endMs])
     let schedule = this.#shared.get(timing)
     if (schedule === undefined) {
       schedule = this.#read(named)

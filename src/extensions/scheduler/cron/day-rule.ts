@@ -1,4 +1,4 @@
-import { DAY, type FieldReader, type Part, partsOf, WEEKDAY } from './field.ts'
+import { DAY, type FieldReader, type Part } from './field.ts'
 
 /** The last days of months, before which a pattern can begin to count. */
 const BEFORE_LAST_MAX = 30
@@ -22,16 +22,21 @@ export class DayRule {
     return this.#daysOfMonths[(length - 28) * WEEK + firstWeekday]!
   }
 
+  isSameAs(other: DayRule): boolean {
+    return this.#daysOfMonths.every((days, index) => days === other.#daysOfMonths[index])
+  }
+
   /**
-   * Of the fields for the day of the month and of the week. Where neither has a star, a day that fits one of them is enough; a `+` before
-   * the weekdays asks for both.
+   * Of the fields for the day of the month and of the week. If both are restricted, a day needs to match only one of them, unless
+   * the weekdays start with `+`.
    */
   static read(reader: FieldReader, day: Part, weekday: Part): DayRule {
-    const asksForBoth = weekday.text.startsWith('+')
+    const asksForBoth = reader.dialect.name === 'millrace' && weekday.text.startsWith('+')
     const weekdays = asksForBoth ? { text: weekday.text.slice(1), position: weekday.position + 1 } : weekday
     const ofMonth = daysOfMonth(reader, day)
     const ofWeek = daysOfWeek(reader, weekdays)
-    const isEither = !asksForBoth && !/[*?]/.test(day.text) && !/[*?]/.test(weekdays.text)
+    const { anyDay } = reader.dialect
+    const isEither = !asksForBoth && !anyDay.test(day.text) && !anyDay.test(weekdays.text)
     return new DayRule((length, first) => {
       const [month, week] = [ofMonth(length, first), ofWeek(length, first)]
       return isEither ? month | week : month & week
@@ -41,13 +46,13 @@ export class DayRule {
 
 type DaysOf = (length: number, firstWeekday: number) => number
 
-/** Numbers, and `L` (the last), `L-3` (three before it), `15W` (the working day next to the 15th), `LW` (the last working day). */
+/** Numbers, and `L` (the last), `L-3` (three before it), `15W` (the working day next to the 15th), `LW` (the last working day), `L-3W`. */
 function daysOfMonth(reader: FieldReader, field: Part): DaysOf {
   const plain: Part[] = []
   const special: DaysOf[] = []
-  for (const item of partsOf(field, ',')) {
-    const beforeLast = /^L(?:-(\d{1,2}))?$/.exec(item.text)
-    const nearest = /^(\d{1,2}|L)W$/.exec(item.text)
+  for (const item of reader.itemsOf(field)) {
+    const beforeLast = /^L(?:-(\d{1,2}))?(W)?$/.exec(item.text)
+    const nearest = /^(\d{1,2})W$/.exec(item.text)
     if (beforeLast !== null) {
       const before = Number(beforeLast[1] ?? 0)
       if (before > BEFORE_LAST_MAX)
@@ -55,14 +60,19 @@ function daysOfMonth(reader: FieldReader, field: Part): DaysOf {
           item.position,
           `cron day L-${before} is out of range: the offset from the last day of the month must be at most ${BEFORE_LAST_MAX}`,
         )
-      special.push((length) => (before < length ? 1 << (length - before - 1) : 0))
+      special.push((length, first) => {
+        if (before >= length) return 0
+        return beforeLast[2] === undefined
+          ? 1 << (length - before - 1)
+          : workingDay(length - before, length, first)
+      })
     } else if (nearest !== null) {
-      const day = nearest[1] === 'L' ? null : reader.valueOf(DAY, { ...item, text: nearest[1]! })
-      special.push((length, first) => workingDay(day ?? length, length, first))
+      const day = reader.valueOf(DAY, { ...item, text: nearest[1]! })
+      special.push((length, first) => workingDay(day, length, first))
     } else plain.push(item)
   }
   let days = 0
-  for (const day of reader.valuesOfItems(DAY, plain).values) days |= 1 << (day - 1)
+  for (const day of reader.valuesOfItems(DAY, plain)) days |= 1 << (day - 1)
   return (length, first) =>
     special.reduce((all, daysOf) => all | daysOf(length, first), days & ((2 ** length - 1) | 0))
 }
@@ -81,18 +91,23 @@ function workingDay(day: number, length: number, firstWeekday: number): number {
 function daysOfWeek(reader: FieldReader, field: Part): DaysOf {
   const plain: Part[] = []
   const special: DaysOf[] = []
-  for (const item of partsOf(field, ',')) {
+  const { name, weekday: kind } = reader.dialect
+  // In Quartz, L alone is the last day of the week.
+  const items = reader.itemsOf(name === 'quartz' && field.text === 'L' ? { ...field, text: 'SAT' } : field)
+  for (const item of items) {
     const [, named, ordinal = 'L'] = /^(.*?)(?:#(.*)|L)$/.exec(item.text) ?? []
     if (named === undefined) {
       plain.push(item)
       continue
     }
+    if (name === 'quartz' && items.length > 1)
+      reader.fault(item.position, 'the quartz cron dialect does not support L or # in a list of weekdays')
     if (named === '')
       reader.fault(
         item.position,
         'the day of the week is missing before L or #: for example, FRIL is the last Friday of the month',
       )
-    const weekday = reader.valueOf(WEEKDAY, { ...item, text: named }) % WEEK
+    const weekday = (reader.valueOf(kind, { ...item, text: named }) - kind.first) % WEEK
     const isLast = ordinal === 'L'
     if (!isLast && !/^[1-5]$/.test(ordinal))
       reader.fault(
@@ -108,7 +123,7 @@ function daysOfWeek(reader: FieldReader, field: Part): DaysOf {
     })
   }
   let weekdays = 0
-  for (const weekday of reader.valuesOfItems(WEEKDAY, plain).values) weekdays |= 1 << (weekday % WEEK)
+  for (const weekday of reader.valuesOfItems(kind, plain)) weekdays |= 1 << ((weekday - kind.first) % WEEK)
   return (length, first) => {
     let days = 0
     for (let day = 0; day < length; day++) days |= ((weekdays >> ((first + day) % WEEK)) & 1) << day

@@ -1,8 +1,9 @@
 import { keyHash } from '../../../base/rate/key-hash.ts'
+import type { Dialect } from './dialect.ts'
 import type { Faults } from './schedule-fault.ts'
 
 /** A field of a pattern: its name for a reader, its bounds, and the names that its values have. */
-interface FieldKind {
+export interface FieldKind {
   readonly label: string
   readonly first: number
   readonly last: number
@@ -40,12 +41,10 @@ export interface Part {
   readonly position: number
 }
 
-/** The values that a field allows. */
-interface FieldValues {
-  readonly values: ReadonlySet<number>
-  /** Whether there is a `*` or `?` in it. */
-  readonly hasStar: boolean
-  readonly hasStep: boolean
+const STEP_MAX = 9_999
+
+function sizeOf({ first, last }: FieldKind): number {
+  return last - first + 1
 }
 
 /** Splits a text where `separator` is, and knows where the parts were. */
@@ -60,10 +59,12 @@ export function partsOf({ text, position }: Part, separator: string): Part[] {
 
 /** Reads the fields of one pattern. `name` is the schedule's, from which H and ~ follow; null: it has none. */
 export class FieldReader {
+  readonly dialect: Dialect
   readonly #name: string | null
   readonly #faults: Faults
 
-  constructor(name: string | null, faults: Faults) {
+  constructor(dialect: Dialect, name: string | null, faults: Faults) {
+    this.dialect = dialect
     this.#name = name
     this.#faults = faults
   }
@@ -72,16 +73,24 @@ export class FieldReader {
     this.#faults.add(position, message)
   }
 
-  /** The values of a list. */
-  valuesOf(kind: FieldKind, field: Part): FieldValues {
-    return this.valuesOfItems(kind, partsOf(field, ','))
+  /** Splits a field into the items of its list, and rejects those that the dialect does not support. */
+  itemsOf(field: Part): readonly Part[] {
+    const { name, unsupported } = this.dialect
+    const items = partsOf(field, ',')
+    for (const { text, position } of items)
+      if (unsupported?.test(text)) this.fault(position, `the ${name} cron dialect does not support ${text}`)
+    return items
   }
 
-  valuesOfItems(kind: FieldKind, items: readonly Part[]): FieldValues {
+  /** The values of a list. */
+  valuesOf(kind: FieldKind, field: Part): ReadonlySet<number> {
+    return this.valuesOfItems(kind, this.itemsOf(field))
+  }
+
+  valuesOfItems(kind: FieldKind, items: readonly Part[]): ReadonlySet<number> {
     const values = new Set<number>()
     for (const item of items) this.#addItem(kind, item, values)
-    const has = (mark: RegExp) => items.some(({ text }) => mark.test(text))
-    return { values, hasStar: has(/[*?]/), hasStep: has(/\//) }
+    return values
   }
 
   /** One value, by its number or name. NaN where it is none, which is a fault. */
@@ -101,10 +110,15 @@ export class FieldReader {
     if (rest.length > 0) this.fault(rest[0]!.position, 'a cron range can have only one /step')
     const isHashed = /^H|~/.test(range!.text)
     const [first, last] = this.#rangeOf(kind, range!, step !== undefined && !isHashed)
-    const by = step === undefined ? 1 : this.#stepOf(kind, step, last - first + 1)
-    if (Number.isNaN(first + last + by)) return
     const count = last - first + 1
-    if (!isHashed) for (let value = first; value <= last; value += by) values.add(value)
+    const stepped = step === undefined ? 1 : this.#stepOf(kind, step, range!, isHashed ? count - 1 : null)
+    // Quartz ignores a step after a name.
+    const ignoresStep = this.dialect.name === 'quartz' && /^[A-Z]/.test(range!.text)
+    const by = !ignoresStep ? stepped : range!.text.includes('-') ? 1 : count
+    if (Number.isNaN(first + last + by)) return
+    // A Quartz range such as 22-2 continues after the end of the field.
+    const wrapped = (value: number) => (value > kind.last ? value - sizeOf(kind) : value)
+    if (!isHashed) for (let value = first; value <= last; value += by) values.add(wrapped(value))
     else if (step === undefined) values.add(first + this.#hashOf(kind, range!, count))
     else
       for (let value = first + this.#hashOf(kind, range!, by); value <= last; value += by) values.add(value)
@@ -114,7 +128,9 @@ export class FieldReader {
   #rangeOf(kind: FieldKind, range: Part, hasStep: boolean): readonly [number, number] {
     const { text, position } = range
     const end = kind === WEEKDAY ? 6 : kind.last
-    if (text === '*' || text === '?') return [kind.first, end]
+    const { name } = this.dialect
+    if (text === '*' || text === '?' || (text === '' && hasStep && name === 'quartz'))
+      return [kind.first, end]
     if (text === 'H') return [kind.first, kind.lastHashed ?? end]
     const isHashed = text.startsWith('H(') && text.endsWith(')')
     const inner = isHashed ? { text: text.slice(2, -1), position: position + 2 } : range
@@ -126,7 +142,8 @@ export class FieldReader {
     if (to === undefined) return [first, hasStep ? end : first]
     if (isSpread && to.text === '') return [first, kind.lastHashed ?? end]
     const named = this.valueOf(kind, to)
-    const last = kind === WEEKDAY && named === 0 && first > 0 ? 7 : named
+    const last = name === 'millrace' && kind === WEEKDAY && named === 0 && first > 0 ? 7 : named
+    if (first > last && name === 'quartz' && kind !== YEAR) return [first, last + sizeOf(kind)]
     if (first > last) {
       const [start, stop] = [kind.names?.[0] ?? kind.first, kind.names?.at(-1) ?? end]
       this.fault(
@@ -137,16 +154,24 @@ export class FieldReader {
     return [first, last]
   }
 
-  #stepOf({ label }: FieldKind, { text, position }: Part, count: number): number {
+  /** `hashedMax` is the largest step of a hashed range, or null if the range is not hashed. */
+  #stepOf(kind: FieldKind, { text, position }: Part, range: Part, hashedMax: number | null): number {
     const step = /^\d{1,4}$/.test(text) ? Number(text) : 0
-    if (step >= 1 && (step < count || step === 1 || Number.isNaN(count))) return step
-    const other = step >= count ? '; use @every for longer intervals' : ''
-    const last = Math.max(1, count - 1)
+    const last = Math.max(1, hashedMax ?? this.#stepMax(kind, range))
+    if (step >= 1 && (step <= last || Number.isNaN(last))) return step
+    const other = step > last ? '; use @every for longer intervals' : ''
     this.fault(
       position,
-      `the step in the ${label} field must be from 1 to ${last}, got ${text || 'nothing'}${other}`,
+      `the step in the ${kind.label} field must be from 1 to ${last}, got ${text || 'nothing'}${other}`,
     )
     return Number.NaN
+  }
+
+  /** A step beyond the field selects only the first value. That is usually a mistake, but some dialects allow it. */
+  #stepMax(kind: FieldKind, range: Part): number {
+    const { name } = this.dialect
+    if (name === 'millrace') return kind === WEEKDAY ? 7 : sizeOf(kind)
+    return name === 'quartz' && /^[\d*]*$/.test(range.text) ? kind.last : STEP_MAX
   }
 
   /** A number below `count` that follows from the schedule's name, and is another one in each field. */

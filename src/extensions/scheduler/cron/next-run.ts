@@ -71,7 +71,9 @@ function nextOnClock(schedule: Schedule, pattern: CronPattern, afterS: number): 
     }
     const wallS = fromS + offsetS
     const nextS = pattern.nextWall(isOnce ? Math.max(wallS, shownS) : wallS) ?? Number.POSITIVE_INFINITY
-    if (nextS < endS + offsetS) return nextS - offsetS
+    // If clocks go back at `endS`, Quartz ignores the first pass of the times that repeat.
+    const endOffsetS = dst === 'quartz' ? Math.min(offsetS, zone.stretchAt(endS).offsetS) : offsetS
+    if (nextS < endS + endOffsetS) return nextS - offsetS
     // Clocks that are put back soon may show again what was before `nextS`. After that nothing comes until shortly before it.
     const isFar = fromS > afterS + 2 * DAY_S
     if (isFar && nextS === Number.POSITIVE_INFINITY) return null

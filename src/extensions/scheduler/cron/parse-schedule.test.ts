@@ -49,10 +49,12 @@ describe('a pattern', () => {
     ['0 0 * * FRI#5', '01-30T00:00 05-29T00:00 07-31T00:00'],
     ['0 0 * * FRIL', '01-30T00:00 02-27T00:00 03-27T00:00'],
     ['0 0 * * 5#L', '01-30T00:00 02-27T00:00 03-27T00:00'],
-    // Either of them, both, and both since there is a star.
+    // Either of them, or both.
     ['0 0 13 * FRI', '01-02T00:00 01-09T00:00 01-13T00:00'],
     ['0 0 13 * +FRI', '02-13T00:00 03-13T00:00 11-13T00:00'],
-    ['0 0 */2 * FRI', '01-09T00:00 01-23T00:00 02-13T00:00'],
+    ['0 0 */2 * +FRI', '01-09T00:00 01-23T00:00 02-13T00:00'],
+    ['*/60 * * * *', '01-01T00:00 01-01T01:00 01-01T02:00'],
+    ['0 0 9 ? * MON-FRI *', '01-01T09:00 01-02T09:00 01-05T09:00'],
     ['@monthly', '01-01T00:00 02-01T00:00 03-01T00:00'],
     ['CRON_TZ=Asia/Kolkata 0 9 * * *', '01-01T03:30 01-02T03:30 01-03T03:30'],
     ['TZ=Asia/Kolkata @daily', '01-01T18:30 01-02T18:30 01-03T18:30'],
@@ -73,9 +75,9 @@ describe('a pattern', () => {
     [
       '*/90 * * * *',
       2,
-      'the step in the minute field must be from 1 to 59, got 90; use @every for longer intervals',
+      'the step in the minute field must be from 1 to 60, got 90; use @every for longer intervals; or set the dialect to kubernetes, in which the pattern is valid',
     ],
-    ['0 */0 * * *', 4, 'the step in the hour field must be from 1 to 23, got 0'],
+    ['0 */0 * * *', 4, 'the step in the hour field must be from 1 to 24, got 0'],
     ['1/2/3 * * * *', 4, 'a cron range can have only one /step'],
     [
       '0 0 * * L',

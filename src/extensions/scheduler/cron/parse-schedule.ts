@@ -1,4 +1,5 @@
 import type { TimeZone } from '../../../base/time-zone.ts'
+import { DIALECTS, type DialectName } from './dialect.ts'
 import { type Part, partsOf } from './field.ts'
 import { nextRun, runs } from './next-run.ts'
 import { CronPattern } from './pattern.ts'
@@ -31,7 +32,9 @@ export interface ScheduleSettings {
   readonly name?: string | undefined
   /** A name of the IANA database; UTC if neither this nor the text says one. */
   readonly zone?: string | undefined
-  /** `vixie` if not said. */
+  /** Default: `millrace`, but a pattern that means something else in another dialect is rejected. */
+  readonly dialect?: DialectName | undefined
+  /** Default: that of the dialect. */
   readonly dst?: DstMode | undefined
   readonly jitterMs?: number | undefined
   /** Patterns, and dates such as 2026-12-25: at these times nothing runs. */
@@ -49,13 +52,20 @@ export function parseSchedule(
   settings: ScheduleSettings,
   zones: Zones,
 ): Schedule | ScheduleFault {
-  const { name = null, dst = 'vixie', jitterMs = 0, startMs = 0, endMs = Number.POSITIVE_INFINITY } = settings
+  const {
+    name = null,
+    dialect,
+    dst = DIALECTS[dialect ?? 'millrace'].dst,
+    jitterMs = 0,
+    startMs = 0,
+    endMs = Number.POSITIVE_INFINITY,
+  } = settings
   const words = wordsOf(text)
   if (words instanceof ScheduleFault) return words
   const prefix = /^(?:CRON_TZ|TZ)=/.exec(words[0]?.text ?? '')?.[0]
   const named = prefix === undefined ? null : behind(words.shift()!, prefix)
   if (words.length === 0) return new ScheduleFault('the cron pattern is missing', text.length)
-  const timetable = timetableOf(words, name)
+  const timetable = timetableOf(words, dialect, name)
   if (timetable instanceof ScheduleFault) return timetable
   // It takes longer than all else.
   const zone = zoneOf(named, settings.zone, zones)
@@ -64,7 +74,7 @@ export function parseSchedule(
     return new ScheduleFault(
       'the jitter (delay of each run) is derived from a hash of the schedule name: specify --name',
     )
-  const excluded = exclusionsOf(settings.exclude ?? [], name)
+  const excluded = exclusionsOf(settings.exclude ?? [], dialect, name)
   if (excluded instanceof ScheduleFault) return excluded
   const schedule = { timetable, zone, dst, name, jitterMs, ...excluded, startMs, endMs }
   const isNarrowed = settings.exclude !== undefined || endMs < Number.POSITIVE_INFINITY || startMs > 0
@@ -99,7 +109,11 @@ function zoneOf(named: Part | null, set: string | undefined, zones: Zones): Time
   return typeof found === 'string' ? new ScheduleFault(found, position) : found
 }
 
-function timetableOf(words: readonly Part[], name: string | null): Timetable | ScheduleFault {
+function timetableOf(
+  words: readonly Part[],
+  dialect: DialectName | undefined,
+  name: string | null,
+): Timetable | ScheduleFault {
   const [first, second] = words
   const command = first!.text.toLowerCase()
   const argument = second ?? { text: '', position: first!.position + first!.text.length }
@@ -109,6 +123,11 @@ function timetableOf(words: readonly Part[], name: string | null): Timetable | S
     return new ScheduleFault(
       `unexpected text after ${takesOne ? `${first!.text} ${second!.text}` : first!.text}`,
       surplus.position,
+    )
+  if (command === '@every' && dialect === 'kubernetes')
+    return new ScheduleFault(
+      '@every counts from the previous run in Kubernetes, but from the Unix epoch in Millrace: remove the dialect to accept that',
+      first!.position,
     )
   if (command === '@every') return everyOf(argument)
   if (command === '@at') return atOf(argument)
@@ -122,18 +141,53 @@ function timetableOf(words: readonly Part[], name: string | null): Timetable | S
     )
   }
   const fields = named === undefined ? words : partsOf({ text: named, position: first!.position }, ' ')
-  const pattern = patternOf(fields, '0', name)
+  const pattern = patternOf(fields, '0', named === undefined ? dialect : 'millrace', name)
   return pattern instanceof ScheduleFault ? pattern : { kind: 'cron', pattern }
 }
 
 function patternOf(
   fields: readonly Part[],
   second: string,
+  dialect: DialectName | undefined,
   name: string | null,
 ): CronPattern | ScheduleFault {
-  const faults = new Faults()
   const upper = fields.map(({ text, position }) => ({ text: upperCase(text), position }))
-  return CronPattern.read(upper, second, name, faults) ?? faults.first!
+  const readAs = (one: DialectName): CronPattern | ScheduleFault => {
+    const faults = new Faults()
+    return CronPattern.read(upper, second, DIALECTS[one], name, faults) ?? faults.first!
+  }
+  const pattern = readAs(dialect ?? 'millrace')
+  if (dialect !== undefined) return pattern
+  if (pattern instanceof ScheduleFault) {
+    const valid = (['kubernetes', 'quartz'] as const).find((other) => readAs(other) instanceof CronPattern)
+    return valid === undefined
+      ? pattern
+      : new ScheduleFault(
+          `${pattern.message}; or set the dialect to ${valid}, in which the pattern is valid`,
+          pattern.position,
+        )
+  }
+  const rivals = rivalsOf(upper).filter((other) => {
+    const read = readAs(other)
+    return read instanceof CronPattern && !read.isSameAs(pattern)
+  })
+  return rivals.length === 0 ? pattern : ambiguityOf(upper, rivals)
+}
+
+/** The dialects that may read a valid pattern differently. Most patterns have none, and are parsed only once. */
+function rivalsOf(fields: readonly Part[]): readonly DialectName[] {
+  if (fields.length > 5) return fields.some(({ text }) => text === '?') ? ['quartz'] : []
+  return fields[2]!.text === '*' || fields[4]!.text === '*' ? [] : ['unix', 'kubernetes']
+}
+
+function ambiguityOf(fields: readonly Part[], rivals: readonly DialectName[]): ScheduleFault {
+  const reason =
+    fields.length > 5
+      ? 'Quartz numbers the weekdays from Sunday = 1 instead of 0, and ignores a step after a name'
+      : 'cron implementations disagree on whether a day must match both day fields or only one'
+  return new ScheduleFault(
+    `the cron pattern is ambiguous: ${reason}; set the dialect (--dialect) to ${rivals.join(', ')} or millrace`,
+  )
 }
 
 /** `1h30m`, or `1h/5m`: five minutes after each full hour. */
@@ -177,6 +231,7 @@ function atOf({ text, position }: Part): Timetable | ScheduleFault {
 /** Patterns, which without seconds mean whole minutes, and dates. */
 function exclusionsOf(
   texts: readonly string[],
+  dialect: DialectName | undefined,
   name: string | null,
 ): Pick<Schedule, 'exclusions' | 'excludedDays'> | ScheduleFault {
   const exclusions: CronPattern[] = []
@@ -188,7 +243,7 @@ function exclusionsOf(
       continue
     }
     const words = wordsOf(text)
-    const pattern = words instanceof ScheduleFault ? words : patternOf(words, '*', name)
+    const pattern = words instanceof ScheduleFault ? words : patternOf(words, '*', dialect, name)
     if (pattern instanceof ScheduleFault)
       return new ScheduleFault(`invalid exclusion '${text}': ${pattern.message}`)
     exclusions.push(pattern)

@@ -1,4 +1,5 @@
 import { DayRule } from './day-rule.ts'
+import type { Dialect } from './dialect.ts'
 import { FieldReader, HOUR, MINUTE, MONTH, type Part, SECOND, YEAR } from './field.ts'
 import type { Faults } from './schedule-fault.ts'
 
@@ -41,15 +42,15 @@ export class CronPattern {
     const seconds = reader.valuesOf(SECOND, second)
     const minutes = reader.valuesOf(MINUTE, minute)
     const hours = reader.valuesOf(HOUR, hour)
-    this.isFixedTime = ![minutes, hours].some(({ hasStar, hasStep }) => hasStar || hasStep)
-    this.#seconds = followers(seconds.values, SECOND.last)
-    this.#minutes = followers(minutes.values, MINUTE.last)
-    this.#hours = followers(hours.values, HOUR.last)
+    this.isFixedTime = ![minute, hour].some(({ text }) => reader.dialect.interval.test(text))
+    this.#seconds = followers(seconds, SECOND.last)
+    this.#minutes = followers(minutes, MINUTE.last)
+    this.#hours = followers(hours, HOUR.last)
     this.#days = DayRule.read(reader, day, weekday)
-    this.#months = [...reader.valuesOf(MONTH, month).values].reduce((all, one) => all | (1 << (one - 1)), 0)
-    this.#years = year.text === '*' ? null : reader.valuesOf(YEAR, year).values
+    this.#months = [...reader.valuesOf(MONTH, month)].reduce((all, one) => all | (1 << (one - 1)), 0)
+    this.#years = year.text === '*' ? null : reader.valuesOf(YEAR, year)
     this.#lastYear = Math.max(...(this.#years ?? [YEAR.last]))
-    const isWhole = [seconds.values.size === 60, minutes.values.size === 60, hours.values.size === 24]
+    const isWhole = [seconds.size === 60, minutes.size === 60, hours.size === 24]
     this.#wholeS = [1, MINUTE_S, HOUR_S, DAY_S].at(isWhole.indexOf(false))!
     this.#firstTimeS = this.#hours[0]! * HOUR_S + this.#minutes[0]! * MINUTE_S + this.#seconds[0]!
   }
@@ -61,20 +62,22 @@ export class CronPattern {
   static read(
     fields: readonly Part[],
     second: string,
+    dialect: Dialect,
     name: string | null,
     faults: Faults,
   ): CronPattern | null {
     const { position } = fields[0]!
-    if (fields.length < 5 || fields.length > 7) {
+    if (!dialect.fieldCounts.includes(fields.length)) {
       faults.add(
         position,
-        `a cron pattern needs 5 fields (minute, hour, day, month, weekday), 6 with leading seconds, or 7 with a trailing year, got ${fields.length}`,
+        `a ${dialect.name === 'millrace' ? '' : `${dialect.name} `}cron pattern needs ${dialect.fieldsText}, got ${fields.length}`,
       )
       return null
     }
     const whole = fields.length === 5 ? [{ text: second, position }, ...fields] : [...fields]
     if (whole.length === 6) whole.push({ text: '*', position })
-    const pattern = new CronPattern(new FieldReader(name, faults), whole)
+    if (fields.length > 5) checkQuestionMarks(whole, dialect, faults)
+    const pattern = new CronPattern(new FieldReader(dialect, name, faults), whole)
     if (faults.first !== null) return null
     if (pattern.#mayHaveDays() && pattern.nextWall(0) !== null) return pattern
     faults.add(
@@ -82,6 +85,11 @@ export class CronPattern {
       'the cron pattern would never run: that day does not occur in any of the selected months',
     )
     return null
+  }
+
+  /** Returns whether two readings of one text select the same times. Dialects differ only in the days and months. */
+  isSameAs(other: CronPattern): boolean {
+    return this.#months === other.#months && this.#days.isSameAs(other.#days)
   }
 
   /** The first time from `fromS` on; null: there is none any more. */
@@ -162,6 +170,23 @@ export class CronPattern {
     // 1 January 1970 was a Thursday.
     return this.#days.daysOf(lengthOf(year, month), (((firstDay + 4) % 7) + 7) % 7)
   }
+}
+
+/** Checks the use of `?` in a pattern with seconds. Elsewhere than in a day field, it reveals an AWS pattern, which has no seconds. */
+function checkQuestionMarks(fields: readonly Part[], { name }: Dialect, faults: Faults): void {
+  const [, , , day, , weekday] = fields as Fields
+  const misplaced = fields.find((field) => field !== day && field !== weekday && field.text.includes('?'))
+  if (misplaced !== undefined)
+    faults.add(
+      misplaced.position,
+      'in a cron pattern with seconds, ? is valid only as the day of the month or week; for an AWS EventBridge pattern, add 0 in front and use the quartz dialect',
+    )
+  const marked = [day, weekday].filter(({ text }) => text.includes('?'))
+  if (name === 'quartz' && (marked.length !== 1 || marked[0]!.text !== '?'))
+    faults.add(
+      day.position,
+      'a quartz cron pattern needs ? as either the day of the month or the day of the week',
+    )
 }
 
 /** For each value up to the one behind the last: the first allowed one from there on, or -1. */

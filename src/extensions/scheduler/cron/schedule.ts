@@ -25,7 +25,8 @@ export type Timetable =
 export interface Schedule {
   readonly timetable: Timetable
   readonly zone: TimeZone
-  readonly dst: DstMode
+  /** `quartz` is the default of that dialect: a skipped time does not run, and a repeated one runs the second time only. */
+  readonly dst: DstMode | 'quartz'
   /** The name that `H`, `~` and the jitter follow from; null: it has none. */
   readonly name: string | null
   /** A run is late by less than this, each by another time. */
