@@ -146,8 +146,16 @@ function given(members: Readonly<Record<string, unknown>>): object | undefined {
 /** `schedule import`: makes the schedules of a file, as `schedule list --json` prints them. */
 async function scheduleImport(io: Io, json: boolean, file: string, options: ChangeOptions): Promise<number> {
   const http = new BrokerHttp(io, options)
-  const lines = (await textOf(file)).split('\n').filter((line) => line.trim() !== '')
-  const schedules = lines.map((line, index) => objectOf(line, `line ${index + 1} of ${file}`))
+  const all = (await textOf(file))
+    .split('\n')
+    .filter((line) => line.trim() !== '')
+    .map((line, index) => objectOf(line, `line ${index + 1} of ${file}`))
+  const schedules = all.filter((one) => !wasFinished(one))
+  const lines = schedules.map((one) => JSON.stringify(one))
+  if (schedules.length < all.length)
+    io.note(
+      `skipped ${all.length - schedules.length} of ${all.length} schedules, because they had no further runs when they were exported`,
+    )
   for (let from = 0; from < lines.length; ) {
     let [end, byteLength] = [from, 0]
     while (end < lines.length && end - from < PORTION_MAX && (end === from || byteLength < PORTION_BYTES_MAX))
@@ -158,6 +166,11 @@ async function scheduleImport(io: Io, json: boolean, file: string, options: Chan
   }
   if (!json) io.note(`imported ${lines.length} ${lines.length === 1 ? 'schedule' : 'schedules'}`)
   return EXIT_OK
+}
+
+/** Returns whether an exported schedule had finished. A broker would reject it, or run it again. */
+function wasFinished({ state, pattern }: Partial<ShownSchedule>): boolean {
+  return state?.next === null && !state.paused && !/@manually\s*$/i.test(String(pattern))
 }
 
 async function textOf(file: string): Promise<string> {

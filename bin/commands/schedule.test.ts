@@ -186,6 +186,10 @@ describe('schedules of a broker', () => {
 
   it('say what is wrong with times that are past, or are not yet', async () => {
     expect((await sayTheBroker("set once '@at 2020-01-01T00:00:00Z' --topic jobs")).notes).toEqual([
+      expect.stringContaining('passed more than a minute ago'),
+    ])
+    await sayTheBroker('set once @yearly --topic jobs')
+    expect((await sayTheBroker('set once @yearly --end 2020-01-01 --topic jobs')).notes).toEqual([
       'saved schedule once, next run: never (all of its run times are in the past)',
     ])
     expect((await sayTheBroker('set once @manually --topic jobs')).notes).toEqual([

@@ -233,3 +233,42 @@ groups:
         annotations:
           summary: "{{ $value }} partitions of the {{ $labels.coordinator }} coordinator on {{ $labels.instance }} are in state {{ $labels.state }}"
           description: "Consumer groups, transactions or services stored in these partitions are unavailable. See the broker log for the cause."
+  - name: millrace-services
+    rules:
+      - alert: MillraceScheduleRunsFailed
+        expr: increase(millrace_schedule_failed_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Schedule runs on {{ $labels.instance }} failed permanently"
+          description: "Run millrace schedule runs --state failed to see the runs and their errors."
+      - alert: MillraceScheduleRunsMissed
+        expr: increase(millrace_schedule_missed_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Schedule runs on {{ $labels.instance }} were skipped"
+          description: "A run was late, overlapped the previous one, or has dependencies that share no time. Run millrace schedule list and check the MISSED and NEXT columns."
+      - alert: MillraceWebhookFailing
+        expr: millrace_webhook_failing > 0 or millrace_webhook_open_circuit_breakers > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Webhook requests from {{ $labels.instance }} have been failing for 15 minutes"
+          description: "Run millrace webhook list to find the webhook, and millrace webhook attempts to see the responses."
+      - alert: MillraceWebhookDisabled
+        expr: millrace_webhooks{status="disabled"} > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} webhooks on {{ $labels.instance }} are disabled"
+          description: "The receiver returned 410 or failed for too long. Fix the receiver, then run millrace webhook resume."
+      - alert: MillraceWebhookDeadLetters
+        expr: increase(millrace_webhook_attempts_total{state="dead"}[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Webhooks on {{ $labels.instance }} are dead-lettering records"
+          description: "Run millrace webhook attempts --state dead to see why, then millrace webhook replay --failed."
+      - alert: MillraceWebhookRecordsMissed
+        expr: increase(millrace_webhook_missed_total[15m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Records were deleted before webhooks on {{ $labels.instance }} delivered them"
+          description: "A webhook is further behind than its topic's retention allows. Fix the receiver, or raise the retention."

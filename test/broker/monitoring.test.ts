@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import type { MetricFamily } from '../../src/broker/metrics/metric-family.ts'
+import { ATTEMPT_STATES } from '../../src/extensions/webhooks/attempt-record.ts'
 import { API_TABLE } from '../../src/protocol/api.ts'
 import { ERROR_CODES } from '../../src/protocol/error-codes.ts'
 import { MemoryBroker } from '../support/memory-broker.ts'
@@ -44,7 +45,8 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
   file: ['log', 'journal', 'other'],
   api: Object.keys(API_TABLE),
   error: Object.keys(ERROR_CODES),
-  state: ['serving'],
+  state: ['serving', ...ATTEMPT_STATES],
+  status: ['active', 'paused', 'disabled'],
   job: ['millrace'],
 }
 

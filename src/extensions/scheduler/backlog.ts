@@ -1,10 +1,14 @@
+import type { SystemNow } from '../../machine/system/system-machine.ts'
 import { dueTime } from './cron/next-run.ts'
 import type { Schedule } from './cron/schedule.ts'
 import type { Misfire } from './definition.ts'
+import type { HeldSchedule } from './held-schedules.ts'
 import { nextNewRun, type RanTimes } from './ran-times.ts'
 
 /** The most missed runs that are counted one by one. Of more than that at most the last one is made good. */
 export const COUNTED_MAX = 10_000
+/** The most missed runs that are counted in one turn, which takes a few milliseconds. */
+const COUNTED_AT_A_TIME = 1_000
 /** The most missed runs that are made good, if nothing else is said. */
 const MADE_GOOD_MAX = 100
 /** The age up to which `window` makes them good, if nothing else is said: a year. */
@@ -32,7 +36,7 @@ export interface Settlement {
 }
 
 /** The runs of a schedule that are due and could not be in time, while they are counted, some at a time. */
-export class Backlog {
+class Backlog {
   readonly #schedule: Schedule
   readonly #sinceMs: number
   readonly #nowMs: number
@@ -112,5 +116,32 @@ export class Backlog {
     }
     const next = this.#behind(foundMs)
     return next !== null && this.#isDue(next) ? next : foundMs
+  }
+}
+
+/** Counts the missed runs of all schedules, a limited number per turn. */
+export class Backlogs {
+  readonly #backlogs = new WeakMap<HeldSchedule, Backlog>()
+  /** How many more runs may be counted in the turn of `now`. */
+  #counting: { readonly now: SystemNow | null; left: number } = { now: null, left: 0 }
+
+  /** Decides which missed runs fire. Returns null if the count must continue in a later turn. */
+  settle(held: HeldSchedule, schedule: Schedule, now: SystemNow): Settlement | null {
+    if (this.#counting.now !== now) this.#counting = { now, left: COUNTED_AT_A_TIME }
+    const { definition, progress } = held
+    const backlog =
+      this.#backlogs.get(held) ??
+      new Backlog(schedule, definition.misfire ?? {}, {
+        firstMs: progress.nextMs!,
+        sinceMs: progress.sinceMs,
+        nowMs: now.wallMs,
+        ran: progress.ran ?? [],
+      })
+    const before = backlog.counted
+    const settlement = backlog.count(this.#counting.left)
+    this.#counting.left -= backlog.counted - before
+    if (settlement === null) this.#backlogs.set(held, backlog)
+    else this.#backlogs.delete(held)
+    return settlement
   }
 }

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { SchedulerRig } from '../../../test/support/scheduler-rig.ts'
 import { seededRandom } from '../../../test/support/seeded-random.ts'
 import type { Misfire } from './definition.ts'
-import { MISSED_MS } from './machine.ts'
+import { MISSED_MS } from './past-runs.ts'
 
 const NOON = Date.UTC(2026, 11, 24, 12)
 const MINUTE = 60_000

@@ -6,10 +6,12 @@ import { ClockWatch } from '../../machine/moments/clock-watch.ts'
 import type { DefinitionStatus, DenialOf } from '../../machine/system/service-access.ts'
 import type { Effect, SystemDecision, SystemMachine, SystemNow } from '../../machine/system/system-machine.ts'
 import type { SystemSample } from '../../machine/system/system-metric.ts'
-import { Backlog, type Settlement } from './backlog.ts'
+import { startBackfill } from './backfill.ts'
+import { Backlogs, type Settlement } from './backlog.ts'
 import { dueTime, nextRun } from './cron/next-run.ts'
 import { joined } from './dag/dependencies.ts'
 import { dependencyFault } from './dag/dependents.ts'
+import { SharedTimes } from './dag/shared-times.ts'
 import { answer, CHECK_CLOCK, checkTimes, type Decision, moved, NOTHING, withProgress } from './decision.ts'
 import { isSameTiming, isWorked, type NamedDefinition, type OverlapPolicy } from './definition.ts'
 import {
@@ -24,12 +26,13 @@ import {
   withOwed,
 } from './held-schedules.ts'
 import { Moments } from './moments.ts'
+import { MISSED_MS, withPastRun } from './past-runs.ts'
 import { nextNewRun, withRun } from './ran-times.ts'
 import { type FiredRun, isActive, type Run, RunBook, type RunEvent, scheduleOf } from './run-book.ts'
 import { denialOfSchedule, effectOf, hindranceOf, stateOf } from './run-effect.ts'
 import { RunHistory } from './run-history.ts'
 import { runPage } from './run-page.ts'
-import { rememberingTimeText, runIdOf, runRecord, timeText } from './run-record.ts'
+import { rememberingTimeText, runIdOf, runRecord } from './run-record.ts'
 import type { SchedulerCommand, SchedulerEvent, SchedulerQuery, SchedulerReply } from './schedule-command.ts'
 import { countOf, type SchedulerCounts } from './scheduler-metrics.ts'
 import { Timetables } from './timetables.ts'
@@ -40,12 +43,8 @@ import { WorkDesk } from './work/work-desk.ts'
 /** The most schedules of a cluster, and the most memory that they take. */
 const SCHEDULES_MAX = 100_000
 const MEMORY_BYTES_MAX = 256 * 1024 * 1024
-/** A run that is late by more than this was missed: no broker was there, or nothing to write to. */
-export const MISSED_MS = 60_000
 /** After that it is looked again whether there is a topic to write to, or room for a run. */
 const LATER_MS = 1_000
-/** The most missed runs that are counted before others have their turn: some milliseconds. */
-const COUNTED_AT_A_TIME = 1_000
 
 /** The schedules whose times are looked at again together: some milliseconds of work. */
 const CHECKED_AT_A_TIME = 50
@@ -63,12 +62,10 @@ export class SchedulerMachine
   readonly #runs: RunBook
   readonly #desk: WorkDesk
   readonly #history: RunHistory
+  readonly #shared: SharedTimes
   readonly #timetables = new Timetables()
   readonly #textOf = rememberingTimeText()
-  /** Missed runs that are being counted, by schedule. */
-  readonly #backlogs = new WeakMap<HeldSchedule, Backlog>()
-  /** How many more may be counted in the decision of `now`. */
-  #counting: { readonly now: SystemNow | null; left: number } = { now: null, left: 0 }
+  readonly #backlogs = new Backlogs()
   readonly #counts = { runs: 0, missed: 0, latenessMs: 0, setBack: 0 }
   readonly #clock = new ClockWatch()
   /** The time from which on schedules go on, since the clock was set back; null: it was not. */
@@ -80,6 +77,7 @@ export class SchedulerMachine
     this.#held = new HeldSchedules(this.#moments, MEMORY_BYTES_MAX)
     this.#runs = new RunBook(this.#moments, leastToken)
     this.#desk = new WorkDesk(this.#held, this.#runs, this.#moments)
+    this.#shared = new SharedTimes(this.#held, this.#timetables)
     this.#history = new RunHistory(this.#runs, this.#textOf)
   }
 
@@ -119,7 +117,7 @@ export class SchedulerMachine
       case 'resume':
         return this.#pause(known, false, ticket, now)
       case 'backfill':
-        return this.#backfill(known, command, ticket, now)
+        return startBackfill(known, command, ticket, now)
     }
   }
 
@@ -128,11 +126,11 @@ export class SchedulerMachine
       const schedule = this.#held.get(query.id)
       return schedule === undefined
         ? { kind: 'unknown' }
-        : { kind: 'schedule', state: stateOf(schedule, now) }
+        : { kind: 'schedule', state: stateOf(schedule, now, this.#shared) }
     }
     if (query.kind === 'runs') return runPage(query, this.#held, this.#runs)
     const { found, hasMore } = this.#held.page(query.page)
-    return { kind: 'schedules', states: found.map((schedule) => stateOf(schedule, now)), hasMore }
+    return { kind: 'schedules', states: found.map((one) => stateOf(one, now, this.#shared)), hasMore }
   }
 
   /** Times on clocks are looked at again: this broker may know other rules for them than the one that has found them. */
@@ -237,7 +235,7 @@ export class SchedulerMachine
       return NOTHING
     }
     if (nextMs > progress.madeGoodMs && now.wallMs - dueMs > MISSED_MS) {
-      const settlement = this.#settle(held, now)
+      const settlement = this.#backlogs.settle(held, this.#timetables.of(held), now)
       if (settlement !== null) return { events: [this.#settled(held, settlement)] }
       this.#moments.again(now.wallMs, moment)
       return NOTHING
@@ -313,11 +311,18 @@ export class SchedulerMachine
     const held = this.#held.get(child)!
     const { joins, runs } = joined(held.definition.depends_on!, held.progress.joins, schedule, run)
     const progress = { ...held.progress, joins }
-    if (!runs || progress.isPaused) return { events: [event, moved(held, progress)] }
+    if (!runs || progress.isPaused) {
+      const isMissed = !progress.isPaused && this.#shared.problemOf(held, now) !== null
+      return { events: [event, moved(held, isMissed ? this.#counted(progress, null) : progress)] }
+    }
     // A run that somebody has asked for is told from others, and so is what comes of it.
     const own = { id: `${child}${run.id.slice(schedule.length)}`, forMs: run.forMs }
     const begun = progress.owed?.length ? '' : this.#begin(held, { ...own, firedMs: now.wallMs }, now)
-    if (typeof begun === 'string') return { events: [event, moved(held, withOwed(progress, own))] }
+    if (typeof begun === 'string') {
+      const owing = withOwed(progress, own)
+      this.#counts.missed += owing.missed - progress.missed
+      return { events: [event, moved(held, owing)] }
+    }
     const after = { ...this.#counted(progress, begun), lastMs: run.forMs }
     const { events, ...rest } = withProgress(begun, held, after)
     return { ...rest, events: [event, ...events] }
@@ -361,7 +366,13 @@ export class SchedulerMachine
 
   *samples(metric: string): Generator<SystemSample, void, undefined> {
     const { latenessMs, ...others } = this.#counts
-    const counts: SchedulerCounts = { ...others, held: this.#held.count, lateness: latenessMs / 1_000 }
+    const failed = this.#history.failedCount
+    const counts: SchedulerCounts = {
+      ...others,
+      failed,
+      held: this.#held.count,
+      lateness: latenessMs / 1_000,
+    }
     yield { labels: {}, value: counts[countOf(metric)] }
   }
 
@@ -385,7 +396,9 @@ export class SchedulerMachine
           problem: 'no-target',
           detail: `schedule ${named.id}: ${hindrance}`,
         })
-      const schedule = this.#heldAs(named, known, now)
+      const schedule = withPastRun(this.#heldAs(named, known, now), known, this.#timetables, now.wallMs)
+      if (typeof schedule === 'string')
+        return answer(ticket, { kind: 'refused', problem: 'past', detail: schedule })
       all.push(schedule)
       if (schedule !== known) changed.push(schedule)
       if (known === undefined) newCount++
@@ -398,7 +411,8 @@ export class SchedulerMachine
       const detail = `the limit on the number or total size of schedules has been reached (${this.#held.count} exist): delete unused schedules`
       return answer(ticket, { kind: 'refused', problem: 'too-many-schedules', detail })
     }
-    const states = all.map((schedule) => stateOf(schedule, now))
+    // The dependencies of a schedule in a batch may not be stored yet.
+    const states = all.map((schedule) => stateOf(schedule, now, all.length === 1 ? this.#shared : undefined))
     return {
       events: changed.map((schedule) => ({ kind: 'held', schedule })),
       replies: [{ ticket, reply: { kind: 'put', newCount, states } }],
@@ -441,22 +455,6 @@ export class SchedulerMachine
     return { ...decision, replies: [{ ticket, reply: { kind: 'triggered', runId: run.id } }] }
   }
 
-  #backfill(
-    held: HeldSchedule,
-    { firstMs, endMs }: Extract<SchedulerCommand, { kind: 'backfill' }>,
-    ticket: number,
-    now: SystemNow,
-  ): Decision {
-    const { progress } = held
-    if (progress.backfill !== null) {
-      const detail = `a backfill up to ${timeText(progress.backfill.endMs)} is already in progress for this schedule: wait for it to finish`
-      return answer(ticket, { kind: 'refused', problem: 'under-way', detail })
-    }
-    const after = { ...progress, backfill: { nextMs: firstMs, endMs, name: now.uniqueId() } }
-    const reply = { kind: 'schedule', state: stateOf({ ...held, progress: after }, now) } as const
-    return { events: [moved(held, after)], replies: [{ ticket, reply }] }
-  }
-
   /** Pauses a schedule or has it go on. What it leaves out meanwhile is not missed. */
   #pause(held: HeldSchedule, isPaused: boolean, ticket: number, now: SystemNow): Decision {
     let { progress } = held
@@ -477,26 +475,6 @@ export class SchedulerMachine
     const schedule = this.#timetables.of(named)
     const nextMs = nextNewRun(schedule, progress.ran ?? [], Math.max(atMs, progress.sinceMs))
     return { ...progress, nextMs, dueMs: nextMs === null ? null : dueTime(schedule, nextMs) }
-  }
-
-  /** Decides which missed runs are made good. null: they are not all counted yet. */
-  #settle(held: HeldSchedule, now: SystemNow): Settlement | null {
-    if (this.#counting.now !== now) this.#counting = { now, left: COUNTED_AT_A_TIME }
-    const { definition, progress } = held
-    const backlog =
-      this.#backlogs.get(held) ??
-      new Backlog(this.#timetables.of(held), definition.misfire ?? {}, {
-        firstMs: progress.nextMs!,
-        sinceMs: progress.sinceMs,
-        nowMs: now.wallMs,
-        ran: progress.ran ?? [],
-      })
-    const before = backlog.counted
-    const settlement = backlog.count(this.#counting.left)
-    this.#counting.left -= backlog.counted - before
-    if (settlement === null) this.#backlogs.set(held, backlog)
-    else this.#backlogs.delete(held)
-    return settlement
   }
 
   #settled(held: HeldSchedule, { missed, madeGood, lastMs }: Settlement): SchedulerEvent {

@@ -256,6 +256,7 @@ async function preview(schedules: Schedules, request: HttpRequest): Promise<Http
 const PROBLEM_TYPES = {
   'no-target': 'invalid-target',
   denied: 'owner-denied',
+  past: 'bad-request',
   'under-way': 'already-running',
   'wrong-dependencies': 'dependency-conflict',
   'too-many-schedules': 'too-many-schedules',

@@ -5,6 +5,7 @@ import { type DenialOf, SERVICE } from '../../machine/system/service-access.ts'
 import type { Effect, EffectRecord, PartitionId, SystemNow } from '../../machine/system/system-machine.ts'
 import { RUNS_TOPIC } from '../../protocol/runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../protocol/webhook-calls.ts'
+import type { SharedTimes } from './dag/shared-times.ts'
 import type { NamedDefinition } from './definition.ts'
 import type { HeldSchedule } from './held-schedules.ts'
 import { rightsOfRuns } from './rights.ts'
@@ -79,10 +80,13 @@ export function letterOf(
 }
 
 /** A schedule as it is now, and why it waits if it does. */
-export function stateOf(schedule: HeldSchedule, now: SystemNow): ScheduleState {
+export function stateOf(schedule: HeldSchedule, now: SystemNow, shared?: SharedTimes): ScheduleState {
   const denial = denialOfSchedule(schedule, now.denialOf)
   if (denial !== null) return { schedule, waitsFor: denial, isDenied: true }
   const { dueMs, owed } = schedule.progress
   const isDue = (dueMs !== null && dueMs <= now.wallMs) || !!owed?.length
-  return { schedule, waitsFor: isDue ? hindranceOf(schedule, now) : null }
+  return {
+    schedule,
+    waitsFor: isDue ? hindranceOf(schedule, now) : (shared?.problemOf(schedule, now) ?? null),
+  }
 }

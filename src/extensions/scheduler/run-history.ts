@@ -19,6 +19,8 @@ export class RunHistory {
   readonly #book: RunBook
   readonly #textOf: (ms: number) => string
   #isWaiting = false
+  /** The runs that have failed permanently since this broker became the leader. */
+  failedCount = 0
 
   constructor(book: RunBook, textOf: (ms: number) => string) {
     this.#book = book
@@ -50,6 +52,7 @@ export class RunHistory {
   /** A decision with the records of these runs. */
   tellingOf(runs: readonly ScheduledRun[], decision: Decision, now: SystemNow): Decision {
     if (runs.length === 0) return decision
+    for (const { run } of runs) if (run.state === 'failed') this.failedCount++
     const records = runs.map((run) => recordOf(run, this.#textOf))
     const route = this.#isWaiting ? 'no-topic' : now.routeOf(RUNS_TOPIC, records[0]!, SERVICE)
     const isThere = typeof route === 'object'

@@ -66,7 +66,13 @@ export type SchedulerReply =
   /** To `put`, `trigger` and `backfill`: a run could write nothing. To `put`: there is no room. To `backfill`: there is one already. To `put` and `delete`: others depend on it. */
   | {
       readonly kind: 'refused'
-      readonly problem: 'no-target' | 'denied' | 'too-many-schedules' | 'under-way' | 'wrong-dependencies'
+      readonly problem:
+        | 'no-target'
+        | 'past'
+        | 'denied'
+        | 'too-many-schedules'
+        | 'under-way'
+        | 'wrong-dependencies'
       readonly detail: string
     }
   /** To `put` and `delete`: their condition does not hold. */

@@ -258,7 +258,7 @@ const STATE: JsonSchema = {
       missed: {
         ...COUNT,
         description:
-          'The number of schedule runs skipped because they were late (misfire policy) or the previous run was unfinished (overlap policy).',
+          'The number of schedule runs skipped because they were late (misfire policy), the previous run was unfinished (overlap policy), or their dependencies share no scheduled time.',
       },
       backfill: {
         ...TIME_OR_NONE,
@@ -268,7 +268,7 @@ const STATE: JsonSchema = {
       blocked_reason: {
         ...TIME_OR_NONE,
         description:
-          'Why a due schedule run cannot fire, such as a deleted target topic or a permission that the owner has lost. Null if the schedule is not blocked.',
+          'Why a due schedule run cannot fire, such as a deleted target topic, dependencies that share no scheduled time, or a permission that the owner has lost. Null if the schedule is not blocked.',
       },
     },
   ),

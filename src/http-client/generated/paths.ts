@@ -1116,11 +1116,11 @@ export type ScheduleState = {
   "last": string | null
   /** The number of times the schedule has run so far. */
   "runs": number
-  /** The number of schedule runs skipped because they were late (misfire policy) or the previous run was unfinished (overlap policy). */
+  /** The number of schedule runs skipped because they were late (misfire policy), the previous run was unfinished (overlap policy), or their dependencies share no scheduled time. */
   "missed": number
   /** The next scheduled time that the schedule's current backfill (a run for each time in a past range) will run, or null if no backfill is in progress. */
   "backfill": string | null
-  /** Why a due schedule run cannot fire, such as a deleted target topic or a permission that the owner has lost. Null if the schedule is not blocked. */
+  /** Why a due schedule run cannot fire, such as a deleted target topic, dependencies that share no scheduled time, or a permission that the owner has lost. Null if the schedule is not blocked. */
   "blocked_reason": string | null
   /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
   "owner"?: string
@@ -1132,9 +1132,11 @@ export type Schedule = {
   "id": string
   /** When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`. */
   "pattern": string
+  /** The cron syntax of `pattern` and `exclude`: `unix` (Vixie cron), `kubernetes` (CronJob), `quartz` or `millrace`. If you omit it, `millrace` is used, and a pattern that has another meaning in another dialect is rejected. */
+  "dialect"?: "millrace" | "unix" | "kubernetes" | "quartz"
   /** The IANA time zone of the schedule's cron pattern, such as `Europe/Berlin`. Default: UTC. */
   "zone"?: string
-  /** How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron). */
+  /** How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron), or the behaviour of Kubernetes or Quartz with those dialects. */
   "dst"?: "vixie" | "skip" | "literal"
   /** Delays each run of the schedule by a pseudo-random amount of less than this many milliseconds. */
   "jitter_ms"?: number
@@ -1175,9 +1177,11 @@ export type ScheduleBatchItem = {
   "id": string
   /** When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`. */
   "pattern": string
+  /** The cron syntax of `pattern` and `exclude`: `unix` (Vixie cron), `kubernetes` (CronJob), `quartz` or `millrace`. If you omit it, `millrace` is used, and a pattern that has another meaning in another dialect is rejected. */
+  "dialect"?: "millrace" | "unix" | "kubernetes" | "quartz"
   /** The IANA time zone of the schedule's cron pattern, such as `Europe/Berlin`. Default: UTC. */
   "zone"?: string
-  /** How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron). */
+  /** How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron), or the behaviour of Kubernetes or Quartz with those dialects. */
   "dst"?: "vixie" | "skip" | "literal"
   /** Delays each run of the schedule by a pseudo-random amount of less than this many milliseconds. */
   "jitter_ms"?: number
@@ -1223,9 +1227,11 @@ export type NewSchedule = {
   "id"?: string
   /** When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`. */
   "pattern": string
+  /** The cron syntax of `pattern` and `exclude`: `unix` (Vixie cron), `kubernetes` (CronJob), `quartz` or `millrace`. If you omit it, `millrace` is used, and a pattern that has another meaning in another dialect is rejected. */
+  "dialect"?: "millrace" | "unix" | "kubernetes" | "quartz"
   /** The IANA time zone of the schedule's cron pattern, such as `Europe/Berlin`. Default: UTC. */
   "zone"?: string
-  /** How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron). */
+  /** How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron), or the behaviour of Kubernetes or Quartz with those dialects. */
   "dst"?: "vixie" | "skip" | "literal"
   /** Delays each run of the schedule by a pseudo-random amount of less than this many milliseconds. */
   "jitter_ms"?: number
