@@ -3,8 +3,10 @@ import type { LockTokens } from '../../base/fence.ts'
 import { FirstNames, type Page } from '../../base/first-names.ts'
 import type { HttpRequest } from '../../base/http-route.ts'
 import { isRefused, type Refused } from '../../machine/answers.ts'
+import { partitionOfKey } from '../../machine/partition-of-key.ts'
 import type { RoutePort } from '../../machine/system/system.ts'
 import type { Ask, LockCommand, LockQuery, LockReply, LockState } from './lock-command.ts'
+import { Withdrawals } from './withdrawals.ts'
 
 /** The number of machines that share the locks, for good: with another number locks would change theirs. */
 export const MACHINE_COUNT = 4
@@ -13,8 +15,6 @@ const EVERY_MACHINE: readonly string[] = ['0', '1', '2', '3']
 
 /** The pause before a machine is asked again that could not be. */
 const AGAIN_MS = 100
-/** The time for which it is tried to take back the request of a client that is gone: longer than another leader needs to begin. */
-const LEAVE_MS_MAX = 30_000
 const ID_BYTES = 12
 
 /** Locks as the faces of the system ask for them. */
@@ -23,6 +23,8 @@ export class Locks {
   /** The beginning of the ids of all requests that this broker has had since it started; '' before the first one. */
   #idsOfThis = ''
   #asked = 0
+  /** By shard. */
+  readonly #withdrawals: Withdrawals[] = []
 
   constructor(port: RoutePort<LockCommand, LockReply, LockQuery>) {
     this.#port = port
@@ -48,25 +50,42 @@ export class Locks {
     if (environment === null) return { refused: 'loading' }
     const ask: Ask = { ...asked, id: this.#newId(environment) }
     // A client with an Idempotency-Key comes back for the answer.
-    if (waitMs === 0 || request === null || request.idempotency !== undefined)
+    if (request?.idempotency !== undefined)
       return this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs }, request)
+    if (waitMs === 0 || request === null)
+      return this.#orWithdraw(ask, environment, () =>
+        this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs }, request),
+      )
     const { aborted } = request
-    const leave = () => void this.#leave(ask, environment)
+    const leave = () => this.#withdrawalsOf(ask.name, environment).add(ask)
     aborted.addEventListener('abort', leave)
     try {
-      return await this.#wait(ask, waitMs, environment, request)
+      return await this.#orWithdraw(ask, environment, () => this.#wait(ask, waitMs, environment, request))
     } finally {
       aborted.removeEventListener('abort', leave)
     }
   }
 
-  /** Takes a request back. Whoever leads next may have given it the lock by then, and nobody would know to release that. */
-  async #leave({ name, id }: Ask, environment: Environment): Promise<void> {
-    const endMs = environment.monotonicMs() + LEAVE_MS_MAX
-    while (isRefused(await this.#port.submit(name, { kind: 'leave', name, id }, null))) {
-      if (environment.monotonicMs() >= endMs) return
-      await passed(environment, AGAIN_MS)
-    }
+  /** Sends a request for a lock, and withdraws it if its outcome is unknown. Every request without an Idempotency-Key needs this. */
+  async #orWithdraw(
+    ask: Ask,
+    environment: Environment,
+    send: () => Promise<LockReply | Refused>,
+  ): Promise<LockReply | Refused> {
+    const withdrawals = this.#withdrawalsOf(ask.name, environment)
+    withdrawals.sendAhead(ask.name)
+    const reply = await send()
+    if (isRefused(reply)) withdrawals.add(ask)
+    return reply
+  }
+
+  #withdrawalsOf(name: string, environment: Environment): Withdrawals {
+    const shard = partitionOfKey(name, MACHINE_COUNT)
+    this.#withdrawals[shard] ??= new Withdrawals(
+      (command) => this.#port.submit(command.name, command, null),
+      environment,
+    )
+    return this.#withdrawals[shard]
   }
 
   /** An id that no other request has, of whatever broker. */
