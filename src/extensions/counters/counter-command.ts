@@ -10,7 +10,13 @@ import type { ListedNamespace } from './namespaces/namespace-page.ts'
 import type { PageScan } from './page-scan.ts'
 import type { Parts } from './parts/parts.ts'
 import type { RecentElements } from './recent/recents.ts'
-import type { ExpireCommand, SettingsCommand, SettingsReply } from './settings/settings-command.ts'
+import type {
+  ExpireCommand,
+  SettingsCommand,
+  SettingsReply,
+  SnapshotCommand,
+  SnapshotReply,
+} from './settings/settings-command.ts'
 import type { SketchKind } from './sketches/sketch-kind.ts'
 import type { TimeSum } from './time-sums.ts'
 
@@ -45,6 +51,7 @@ export type CounterCommand =
   /** Tells the parts of a counter. The first time its own one begins. */
   | { readonly kind: 'parts'; readonly namespace: string; readonly name: string }
   | SettingsCommand
+  | SnapshotCommand
   | ExpireCommand
 
 /** A question about one counter. */
@@ -93,4 +100,4 @@ export type CounterReply =
   /** To `parts`; null: there is no such counter. */
   | { readonly parts: Parts | null }
   /** To commands about settings. */
-  | { readonly settings: SettingsReply }
+  | { readonly settings: SettingsReply | SnapshotReply }

@@ -82,6 +82,8 @@ export class CounterMachine
     if (command.kind === 'expire') return expire(command, this.#namespaces.get(command.namespace), now)
     if (command.kind === 'configure' || command.kind === 'adopt' || command.kind === 'settings')
       return this.#settings.decide(command, ticket, now)
+    if (command.kind === 'snapshot-settings' || command.kind === 'adopt-snapshot')
+      return this.#settings.decideSnapshot(command, ticket, now)
     if (command.kind === 'watch') {
       const { asked, namespace, name } = command
       if (asked !== undefined)
@@ -94,6 +96,10 @@ export class CounterMachine
     if (this.#waitingWeight >= CHANGES_MAX) return this.#settle(now)
     if (this.#waiting.length > 1) return { events: [] }
     return { events: [], timers: [{ key: 'settle', delayMs: END_OF_TURN, command: { kind: 'settle' } }] }
+  }
+
+  get settings(): SettingsKeeper {
+    return this.#settings
   }
 
   /** Records of a topic that counts: its namespace is the topic. */

@@ -10,17 +10,25 @@ import { namespacesRoute } from './namespaces/route.ts'
 import { partsRoutes } from './parts/routes.ts'
 import { counterCommands } from './resp/counter-commands.ts'
 import { counterRoutes } from './routes.ts'
+import { SettingsReconciler } from './settings/reconciler.ts'
 import { settingsRoutes } from './settings/routes.ts'
 import { sketchRoutes } from './sketches/routes.ts'
 import { TopicDigest } from './topic-digest.ts'
 
 /** Counters: each is owned by one machine, by its namespace and name. */
-export const counters = defineSystem<CounterCommand, CounterEvent, CounterReply, CounterQuery>({
+export const counters = defineSystem<
+  CounterCommand,
+  CounterEvent,
+  CounterReply,
+  CounterQuery,
+  CounterMachine
+>({
   name: 'counters',
   partitionCount: MACHINE_COUNT,
   codec: counterCodec,
   begin: (agenda) => new CounterMachine(agenda),
   metrics: COUNTER_METRICS,
+  beginWorker: ({ settings }, { environment }, port) => new SettingsReconciler(settings, port, environment),
   faces: (port) => ({
     routes: [
       namespacesRoute(port),

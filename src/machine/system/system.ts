@@ -112,7 +112,11 @@ type SystemDefinition<Command, Event, Reply, Query, Machine> = SystemDescription
          * Begins the work on the outside that the state of a machine asks for: once that serves, on the broker that leads it. The worker reads
          * the state and the topics that it needs, and changes the state by commands alone.
          */
-        beginWorker?(machine: Machine, around: WorkerSurroundings<Command, Reply>): SystemWorker
+        beginWorker?(
+          machine: Machine,
+          around: WorkerSurroundings<Command, Reply>,
+          port: SystemPort<Command, Reply, Query>,
+        ): SystemWorker
       }
     | {
         readonly sources: RecordSources
@@ -120,7 +124,13 @@ type SystemDefinition<Command, Event, Reply, Query, Machine> = SystemDescription
       }
     | {
         readonly sources: DigestedSources
-        readonly begin: Begin<DigestingMachine<Command, Event, Reply, Query>>
+        readonly begin: Begin<DigestingMachine<Command, Event, Reply, Query> & Machine>
+        /** As above, but the worker reads no topics. It reaches the service's other machines through `port`. */
+        beginWorker?(
+          machine: Machine,
+          around: WorkerSurroundings<Command, Reply>,
+          port: SystemPort<Command, Reply, Query>,
+        ): SystemWorker
       }
   )
 
@@ -387,7 +397,7 @@ export function defineSystem<
     name,
     partitionCount,
     sources,
-    hasWorkers: beginWorker !== undefined,
+    hasWorkers: beginWorker !== undefined && sources === null,
     historyTopic,
     callsTopic,
     routes: [...routes, ...(definition.routes?.(port) ?? [])].map((route) => ({
@@ -408,7 +418,7 @@ export function defineSystem<
         budget: new MemoryBudget(name, partitionCount, surroundings.memory, definition.memorySplit),
         withdrawalOf: definition.withdrawalOf,
         // Every machine here was begun by this definition.
-        beginWorker: beginWorker && ((machine, around) => beginWorker(machine as Machine, around)),
+        beginWorker: beginWorker && ((machine, around) => beginWorker(machine as Machine, around, port)),
       })
       port.attach(host, surroundings)
       return host

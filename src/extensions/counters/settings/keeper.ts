@@ -4,16 +4,34 @@ import type { CounterEvent } from '../counter-event.ts'
 import type { Namespace } from '../namespace.ts'
 import { expiryTimer } from './expiry.ts'
 import { HeldSettings } from './settings.ts'
-import type { ExpireCommand, SettingsCommand, SettingsReply } from './settings-command.ts'
+import type {
+  ExpireCommand,
+  SettingsCommand,
+  SettingsReply,
+  SettingsSnapshot,
+  SnapshotCommand,
+  SnapshotReply,
+} from './settings-command.ts'
 
-type Decision = SystemDecision<ExpireCommand, CounterEvent, { readonly settings: SettingsReply }>
+type Decision = SystemDecision<
+  ExpireCommand,
+  CounterEvent,
+  { readonly settings: SettingsReply | SnapshotReply }
+>
 type Configured = Extract<CounterEvent, { kind: 'configured' }>
 
 /** The most namespaces with settings. */
 const CONFIGURED_MAX = 1_000
 
+/** The most namespaces that one command adopts from a snapshot. */
+const ADOPTED_MAX = 500
+
 /** The settings of the namespaces that one machine has counters of. */
 export class SettingsKeeper {
+  /** Called for each change that this machine decides. */
+  onConfigured: () => void = () => {}
+  /** The namespaces that have settings. */
+  readonly #names = new Set<string>()
   readonly #namespaces: Pick<ReadonlyMap<string, Namespace>, 'get'>
   #configuredCount = 0
   /** The number of the last change. */
@@ -34,8 +52,10 @@ export class SettingsKeeper {
     })
     if (command.kind === 'settings') return reply({ before, revision: before?.revision ?? 0 })
     const { given } = command
+    if (command.kind === 'configure') this.onConfigured()
     const known = before?.revision ?? this.#cleared?.revision ?? 0
-    if (command.kind === 'adopt' && command.revision <= known) return reply({ before, revision: known })
+    if (command.kind === 'adopt' && command.revision <= known && !command.isCurrent)
+      return reply({ before, revision: known })
     if (command.kind === 'configure') {
       const fault = faultOf(command, before)
       if (fault !== null) return reply({ changed: fault })
@@ -57,6 +77,46 @@ export class SettingsKeeper {
     }
   }
 
+  /** The number of the newest change that this machine knows. */
+  get revision(): number {
+    return this.#revision
+  }
+
+  decideSnapshot(command: SnapshotCommand, ticket: number, now: SystemNow): Decision {
+    const replies = (settings: SnapshotReply) => [{ ticket, reply: { settings } }]
+    if (command.kind === 'snapshot-settings') {
+      const namespaces = Array.from(this.#names, (namespace) => {
+        const { given, revision } = this.#namespaces.get(namespace)!.settings!
+        return { namespace, given, revision }
+      })
+      return { events: [], replies: replies({ snapshot: { revision: this.#revision, namespaces } }) }
+    }
+    const changes = this.#differences(command.snapshot)
+    const decisions = changes.slice(0, ADOPTED_MAX).map((change) => this.decide(change, ticket, now))
+    return {
+      events: decisions.flatMap(({ events }) => events),
+      timers: decisions.flatMap(({ timers = [] }) => timers),
+      replies: replies({ isAdopted: changes.length <= ADOPTED_MAX }),
+    }
+  }
+
+  /** Returns the commands that make this machine's settings equal to a snapshot. */
+  #differences({ revision, namespaces }: SettingsSnapshot): SettingsCommand[] {
+    // The newer change that this machine knows is followed by a snapshot of its own.
+    if (revision < this.#revision) return []
+    const changes: SettingsCommand[] = []
+    const deleted = new Set(this.#names)
+    for (const entry of namespaces) {
+      deleted.delete(entry.namespace)
+      if (this.#namespaces.get(entry.namespace)?.settings?.revision !== entry.revision)
+        changes.push({ kind: 'adopt', ...entry, isCurrent: true })
+    }
+    // Deleting the empty name records the revision, so that a late command cannot bring back deleted settings.
+    for (const namespace of [...deleted, ''])
+      changes.push({ kind: 'adopt', namespace, given: null, revision })
+    return changes
+  }
+
   /** The older of two settings never takes the place of the newer: a checkpoint says them again in an order of its own. */
   apply(event: Configured, known: Namespace): void {
     const { revision, given } = event
@@ -65,6 +125,8 @@ export class SettingsKeeper {
     if (revision < (known.settings?.revision ?? 0)) return
     this.#configuredCount += Number(given !== null) - Number(known.settings !== null)
     known.settings = given === null ? null : new HeldSettings(given, event)
+    if (given === null) this.#names.delete(event.namespace)
+    else this.#names.add(event.namespace)
   }
 
   /** Says the settings of a namespace, for a checkpoint. */

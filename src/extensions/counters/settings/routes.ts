@@ -114,10 +114,10 @@ async function change(
   if (isKept) return answer(decided)
   return problem(
     'not-ready',
-    'the counter namespace settings have not reached every partition that stores counters yet; send the request again',
+    'the counter namespace settings were saved, but have not reached every partition that stores counters yet; the broker keeps retrying, and you can send the request again to confirm',
   )
 }
 
 function settingsOf(reply: CounterReply): SettingsReply {
-  return (reply as Extract<CounterReply, { settings: unknown }>).settings
+  return (reply as { readonly settings: SettingsReply }).settings
 }

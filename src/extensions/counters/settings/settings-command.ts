@@ -17,8 +17,30 @@ export type SettingsCommand =
       readonly namespace: string
       readonly given: Settings | null
       readonly revision: number
+      /** Set if the change comes from a current snapshot, and so cannot be a late one. */
+      readonly isCurrent?: true
     }
   | { readonly kind: 'settings'; readonly namespace: string }
+
+/** All settings of the machine that decides them, as of its change `revision`. */
+export interface SettingsSnapshot {
+  readonly revision: number
+  readonly namespaces: readonly {
+    readonly namespace: string
+    readonly given: Settings
+    readonly revision: number
+  }[]
+}
+
+/** The commands of `SettingsReconciler`. */
+export type SnapshotCommand =
+  | { readonly kind: 'snapshot-settings' }
+  | { readonly kind: 'adopt-snapshot'; readonly snapshot: SettingsSnapshot }
+
+export type SnapshotReply =
+  | { readonly snapshot: SettingsSnapshot }
+  /** False if the machine differs from the snapshot in more namespaces than one command changes. */
+  | { readonly isAdopted: boolean }
 
 /** The reply to a command about settings. */
 export type SettingsReply =
