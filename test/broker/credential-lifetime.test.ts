@@ -27,7 +27,7 @@ async function controller() {
   const metadata = await startedOn(new MemoryMachineLog(), {}, 1, environment)
   const tables = new AccessTables(metadata)
   const secret = Buffer.alloc(32)
-  const accounts = new UserAccounts(tables, new PasswordChecks(secret), () => secret)
+  const accounts = new UserAccounts(tables, new PasswordChecks(secret), () => secret, Buffer.alloc)
   const setPassword = async (user: string, password: string | null) =>
     accounts.change([{ user, keys: [[SHA_256, password === null ? null : await scramKeys(password)]] }])
   await setPassword('ann', 'first')

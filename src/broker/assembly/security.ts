@@ -162,7 +162,12 @@ function accountsOf(settings: BrokerSettings, tables: AccessTables, key: Cluster
   const checks = new PasswordChecks(environment.randomBytes(SECRET_BYTES), hashPassword)
   // While the cluster has no key, those who are no users look different on each broker.
   const ownSecret = environment.randomBytes(SECRET_BYTES)
-  return new UserAccounts(tables, checks, () => key.decoySecret ?? ownSecret)
+  return new UserAccounts(
+    tables,
+    checks,
+    () => key.decoySecret ?? ownSecret,
+    (count) => environment.randomBytes(count),
+  )
 }
 
 /** null: everybody may do everything. */

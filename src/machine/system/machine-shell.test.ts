@@ -70,3 +70,19 @@ test('a machine sees the principal of a command, and none for a timer', () => {
   const timer = shell.decide({ kind: 'timer', key: 'k', command: 'x', isOfTurn: false }, -1, systemNow())
   expect([command, timer].map(({ events }) => events[0]!.event)).toEqual(['ann', 'null'])
 })
+
+test('a machine cannot write to a topic that was not authorized in the same decision', () => {
+  const target = { topicId: 'target-topic-id!' as Uuid, partition: 0 }
+  const record = { key: null, value: null }
+  const writer: SystemMachine<string, string, string> = {
+    ...patient,
+    decide(command, _ticket, now) {
+      if (command === 'routed') now.routeOf('target', record, undefined)
+      return { events: [], effects: [{ target, records: [record] }] }
+    },
+  }
+  const shell = new MachineShell(writer, () => target, new PoisonPills(silentLogger, 0), 1_000_000)
+  const decide = (command: string) => shell.decide({ kind: 'command', command }, 1, systemNow())
+  expect(decide('routed').effects).toHaveLength(1)
+  expect(() => decide('reused')).toThrow('without authorization')
+})

@@ -24,7 +24,7 @@ beforeEach(async () => {
   const environment = new ManualEnvironment()
   const randomBytes = (count: number): Buffer => environment.randomBytes(count)
   const secret = randomBytes(32)
-  accounts = new UserAccounts(new MemoryAccessStore(), new PasswordChecks(secret), () => secret)
+  accounts = new UserAccounts(new MemoryAccessStore(), new PasswordChecks(secret), () => secret, Buffer.alloc)
   await accounts.change([{ user: 'alice', keys: [[SHA_256, await scramKeys('secret')]] }])
   tokens.clear()
   server = new ScramServer(SHA_256, { users: accounts, tokens: (id) => tokens.get(id) ?? null, randomBytes })

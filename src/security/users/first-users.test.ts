@@ -11,7 +11,12 @@ let accounts: UserAccounts
 let users: readonly UserChange[]
 beforeEach(async () => {
   store = new MemoryAccessStore()
-  accounts = new UserAccounts(store, new PasswordChecks(Buffer.alloc(32)), () => Buffer.alloc(32, 1))
+  accounts = new UserAccounts(
+    store,
+    new PasswordChecks(Buffer.alloc(32)),
+    () => Buffer.alloc(32, 1),
+    Buffer.alloc,
+  )
   users = [
     { user: 'the admin;=%', keys: [['SCRAM-SHA-512', await scramKeys('a', 'SCRAM-SHA-512')]] },
     {

@@ -39,7 +39,12 @@ it('whoever was let in is so for as long as their user or token is there', async
 
 it('whoever was let in as a deleted user is not so again as a later one of the name', async () => {
   const secret = Buffer.alloc(32)
-  const accounts = new UserAccounts(new MemoryAccessStore(), new PasswordChecks(secret), () => secret)
+  const accounts = new UserAccounts(
+    new MemoryAccessStore(),
+    new PasswordChecks(secret),
+    () => secret,
+    Buffer.alloc,
+  )
   const give = async (password: string) =>
     accounts.change([{ user: 'ann', keys: [[SHA_256, await scramKeys(password)]] }])
   const shown = new ShownUsers({

@@ -15,7 +15,7 @@ let accounts: UserAccounts
 
 /** Accounts of a broker that has just started. */
 function newAccounts(): UserAccounts {
-  return new UserAccounts(store, new PasswordChecks(Buffer.alloc(32)), () => Buffer.alloc(32))
+  return new UserAccounts(store, new PasswordChecks(Buffer.alloc(32)), () => Buffer.alloc(32), Buffer.alloc)
 }
 
 beforeEach(() => {

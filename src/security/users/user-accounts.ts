@@ -23,7 +23,7 @@ export interface UserChange {
 /** Users that are looked at for one that a decoy can be like. */
 const MODELS_MAX = 100
 const SALT_BYTES = 16
-const ID_LENGTH = 16
+const ID_BYTES = 8
 const LETTERS = '0123456789abcdefghijklmnopqrstuvwxyz'
 
 /**
@@ -34,11 +34,18 @@ export class UserAccounts implements Passwords, UserNames {
   readonly #store: AccessStore
   readonly #checks: PasswordChecks
   readonly #decoySecret: () => Buffer
+  readonly #randomBytes: (count: number) => Buffer
   /** Of users that are there, as far as they were asked about. */
   readonly #deletions = new Map<string, { isDone: boolean }>()
 
   /** `decoySecret`: the secret that decoys are made of, the same on all brokers. */
-  constructor(store: AccessStore, checks: PasswordChecks, decoySecret: () => Buffer) {
+  constructor(
+    store: AccessStore,
+    checks: PasswordChecks,
+    decoySecret: () => Buffer,
+    randomBytes: (count: number) => Buffer,
+  ) {
+    this.#randomBytes = randomBytes
     this.#store = store
     this.#checks = checks
     this.#decoySecret = decoySecret
@@ -60,15 +67,6 @@ export class UserAccounts implements Passwords, UserNames {
   idOf(user: string): string | null {
     const [text] = this.#store.entries('user').get(user)?.values() ?? []
     return text === undefined ? null : accountIdOf(text)
-  }
-
-  /** Derived from the first keys, whose salt is random, so that brokers that create the same bootstrap user agree. */
-  #newId({ keys }: UserChange): string {
-    const texts = keys.map(([, value]) => value && keysText(value))
-    return createHmac('sha256', this.#decoySecret())
-      .update(`account ${texts}`)
-      .digest('hex')
-      .slice(0, ID_LENGTH)
   }
 
   /** See Passwords. */
@@ -141,7 +139,7 @@ export class UserAccounts implements Passwords, UserNames {
     const deleted = changes.filter((change) => this.#isDeletion(change)).map(({ user }) => user)
     const removals = removalsOf(this.#store, new Set(deleted))
     const wanted = changes.map((change) => {
-      const id = this.idOf(change.user) ?? this.#newId(change)
+      const id = this.idOf(change.user) ?? this.#randomBytes(ID_BYTES).toString('hex')
       const texts = change.keys.map(
         ([mechanism, value]) => [mechanism, value && withAccountId(keysText(value), id)] as const,
       )

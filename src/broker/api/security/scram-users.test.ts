@@ -26,7 +26,12 @@ let accounts: UserAccounts
 
 beforeEach(async () => {
   store = new MemoryAccessStore()
-  accounts = new UserAccounts(store, new PasswordChecks(Buffer.alloc(32)), () => Buffer.alloc(32))
+  accounts = new UserAccounts(
+    store,
+    new PasswordChecks(Buffer.alloc(32)),
+    () => Buffer.alloc(32),
+    Buffer.alloc,
+  )
   await accounts.change([{ user: 'alice', keys: [['SCRAM-SHA-256', await scramKeys('secret')]] }])
 })
 

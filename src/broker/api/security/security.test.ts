@@ -12,8 +12,11 @@ import { type SecurityApi, securityHandlers } from './handlers.ts'
 
 const { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, ILLEGAL_SASL_STATE, SECURITY_DISABLED } = ERROR_CODES
 
-const accounts = new UserAccounts(new MemoryAccessStore(), new PasswordChecks(Buffer.alloc(32)), () =>
-  Buffer.alloc(32),
+const accounts = new UserAccounts(
+  new MemoryAccessStore(),
+  new PasswordChecks(Buffer.alloc(32)),
+  () => Buffer.alloc(32),
+  Buffer.alloc,
 )
 const handlers = securityHandlers({
   accounts,

@@ -1,0 +1,77 @@
+import { edit, type Mutant } from '../faults/mutants.ts'
+
+const OWNERS = 'src/broker/assembly/owners.js'
+
+/** A mutant, and a part of the name of the scenario that finds it. */
+const mutant = (name: string, scenario: string, file: string, find: string, replace: string) => ({
+  name,
+  scenario,
+  edits: [edit(file, find, replace)],
+})
+
+/** Each removes one check of an owner's permissions. */
+export const OWNER_MUTANTS: readonly (Mutant & { readonly scenario: string })[] = [
+  mutant(
+    'a definition is saved without authorization',
+    'a limit',
+    'src/broker/assembly/service-access.js',
+    'if (missing !== null)',
+    'if (false)',
+  ),
+  mutant(
+    'a service writes without authorization',
+    'a limit',
+    'src/machine/system/decision-context.js',
+    'if (!access.mayWrite(actor, topic))',
+    'if (false)',
+  ),
+  mutant(
+    'a verdict outlives an ACL change',
+    'a schedule calls',
+    OWNERS,
+    'cached?.version === version',
+    'cached',
+  ),
+  mutant(
+    'a new user inherits the definitions of a deleted one',
+    'deleted user',
+    OWNERS,
+    'security.accounts.idOf(owner.name) !== owner.accountId',
+    'security.accounts.idOf(owner.name) === null',
+  ),
+  mutant(
+    'the scope of an API key is forgotten',
+    'API key',
+    OWNERS,
+    'scope === undefined ? null',
+    'true ? null',
+  ),
+  mutant(
+    'delayed records are read without authorization',
+    'a delay topic',
+    'src/machine/system/due-moments.js',
+    'access.sourceDenial(',
+    '(() => null)(',
+  ),
+  mutant(
+    'a paused topic is still counted',
+    'is counted',
+    'src/machine/system/source-reader.js',
+    'if (this.#isPaused())',
+    'if (false)',
+  ),
+  mutant(
+    'a webhook delivers what was read for another',
+    'a webhook pauses',
+    'src/extensions/webhooks/delivery/worker.js',
+    'denialOfWebhook(webhook, this.#around.access.denialOf) !== null',
+    'false',
+  ),
+  mutant(
+    'a replaced webhook sends what it had read to the new URL',
+    'replaces a webhook',
+    'src/extensions/webhooks/delivery/worker.js',
+    'const formerChoice = outlet.choice;',
+    'const formerChoice = outlet.choice; outlet.update(held.webhook);',
+  ),
+]
