@@ -34,7 +34,7 @@ async function counterConfigure(
   const response = await broker.ask(path)
   const known = await broker.jsonOf(response)
   if (!known.isOk && known.status !== NOT_FOUND) throw problemError(known)
-  const before: Settings = known.isOk ? (known.body as Settings) : {}
+  const { owner: _, blocked_reason: reason, ...before }: Settings = known.isOk ? (known.body as Settings) : {}
   const after = clear === true ? {} : changed(before, options)
   const isChange = clear === true || Object.keys(options).length > 0
   if (isChange && (known.isOk || Object.keys(after).length > 0)) {
@@ -49,6 +49,7 @@ async function counterConfigure(
     const done = await broker.jsonOf(answer)
     if (!done.isOk) throw problemError(done)
   }
+  if (!isChange && reason !== undefined) io.note(`the counters of ${namespace} do not expire: ${reason}`)
   if (json) await io.out(`${JSON.stringify(after)}\n`)
   else await io.out(`${namespace}: ${settingsText(after)}\n`)
   return EXIT_OK

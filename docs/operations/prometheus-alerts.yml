@@ -272,3 +272,10 @@ groups:
         annotations:
           summary: "Records were deleted before webhooks on {{ $labels.instance }} delivered them"
           description: "A webhook is further behind than its topic's retention allows. Fix the receiver, or raise the retention."
+      - alert: MillraceDefinitionsPaused
+        expr: millrace_service_paused_definitions > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} definitions of the {{ $labels.service }} service on {{ $labels.instance }} are paused for lack of a permission"
+          description: "Search the broker log for 'service definition paused'. Grant the permission, save the definition as another user, or delete it."

@@ -336,6 +336,7 @@ export const PURE_BUT = [
   'src/machine/runtime.ts',
   'src/machine/system/allowed-page.ts',
   'src/machine/system/due-moments.ts',
+  'src/machine/system/guarded-topics.ts',
   'src/machine/system/sender.ts',
   'src/machine/system/source-reader.ts',
   'src/machine/system/source-records.ts',

@@ -74,4 +74,11 @@ export const OWNER_MUTANTS: readonly (Mutant & { readonly scenario: string })[] 
     'const formerChoice = outlet.choice;',
     'const formerChoice = outlet.choice; outlet.update(held.webhook);',
   ),
+  mutant(
+    'retention deletes what a paused webhook has not read',
+    'a webhook pauses',
+    'src/broker/assembly/awaited-records.js',
+    '!this.#canPause',
+    'true',
+  ),
 ]

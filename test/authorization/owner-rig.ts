@@ -53,6 +53,7 @@ export class OwnerRig {
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       'super.users': 'User:admin',
       'audit.enable': 'false',
+      'log.retention.check.interval.ms': '500',
       'egress.allowed.networks': '127.0.0.0/8',
     }
     return new OwnerRig(

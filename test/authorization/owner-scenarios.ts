@@ -58,6 +58,8 @@ async function webhookPause(rig: OwnerRig): Promise<void> {
     (await rig.http('admin', 'POST', `${path}/replay`, { since: '2020-01-01T00:00:00Z' })).status,
     409,
   )
+  assert.equal(await rig.configure('admin', 'wes-in', 'retention.ms', '1'), NONE)
+  await rig.cluster.pass(QUIET_MS)
   await rig.allow('wes', 'read topic wes-in')
   await rig.eventually('the held record', () => rig.receivedAt('/wes').includes('2'))
   await rig.eventually('the metric', async () => (await rig.pausedCount('webhooks')) === 0)
@@ -180,14 +182,32 @@ async function countedTopic(rig: OwnerRig): Promise<void> {
   await rig.eventually('the held increment', async () => (await counter()).value === '3')
 }
 
+async function counterExpiry(rig: OwnerRig): Promise<void> {
+  await rig.addUser('eve', 'alter counter eve')
+  const path = '/v1/counter-namespaces/eve'
+  assert.equal((await rig.http('eve', 'PUT', path, { ttl: '1s' })).status, 403)
+  await rig.allow('eve', 'delete counter eve')
+  assert.equal((await rig.http('eve', 'PUT', path, { ttl: '1s' })).status, 201)
+  await rig.revoke('eve', 'delete counter eve')
+  assert.equal((await rig.http('admin', 'POST', '/v1/counters/eve', { name: 'k', by: 1 })).status, 200)
+  await rig.cluster.pass(2 * QUIET_MS)
+  assert.equal((await rig.get('/v1/counters/eve/k')).value, '1')
+  const settings = await rig.get(path)
+  assert.match(settings.blocked_reason!, /'delete' permission on counter eve/)
+  assert.equal((await rig.http('admin', 'PUT', path, settings)).status, 200)
+  await rig.eventually('expiry', async () => (await rig.get('/v1/counters/eve/k')).value === undefined)
+}
+
 /** Attacks on the rule that a service acts with its owner's permissions (ADR 45). They can share a cluster, in any order. */
 export const OWNER_SCENARIOS: Readonly<Record<string, (rig: OwnerRig) => Promise<void>>> = {
   'a limit writes events only while its owner may, and applies regardless': limitEvents,
-  'a webhook pauses visibly without a permission, and catches up when it returns': webhookPause,
+  'a webhook pauses visibly without a permission, and loses nothing to retention until it returns':
+    webhookPause,
   'a user who replaces a webhook gets none of the records that it had read': webhookTakeover,
   'a schedule of a deleted user waits for a new owner, even if the name is used again': deletedUser,
   'a schedule calls a webhook only while its owner may': scheduledCall,
   'a definition keeps the scope of the API key that saved it': apiKeyScope,
   'a delay topic holds records that its owner may not read, and no client can forge the owner': delayTopic,
   'a topic is counted only while its owner may read it and write the counters': countedTopic,
+  'counters expire only while the owner of the ttl may delete them': counterExpiry,
 }

@@ -31,3 +31,23 @@ it('nobody is asked where retention has nothing to delete, or about topics of th
   expect(idle.from()).toBeNull()
   expect(rig(7, { topic: '__consumer_offsets' }).from()).toBeNull()
 })
+
+it('retention keeps the records of a paused webhook until a day after it resumes, unless the disk is nearly full', async () => {
+  let pausedFrom = 10
+  const system = {
+    partitionCount: 6,
+    neededByAny: async ({ isPausedOnly }: { isPausedOnly?: boolean }) => (isPausedOnly ? pausedFrom : 10),
+  }
+  const environment = new ManualEnvironment()
+  const log = { ...rig(10).log, isShort: false }
+  const partition = { topic: 'orders', log, replica: { isLed: true } } as unknown as Partition
+  const awaited = new AwaitedRecords(system, environment, true)
+  expect(await awaited.from(partition)).toBe(10)
+  log.isShort = true
+  expect(await awaited.from(partition)).toBe(40)
+  log.isShort = false
+  pausedFrom = Number.POSITIVE_INFINITY
+  expect(await awaited.from(partition)).toBe(10)
+  environment.advance(24 * 3_600_000)
+  expect(await awaited.from(partition)).toBe(40)
+})

@@ -34,7 +34,7 @@ import { quotaMetrics } from '../metrics/quota-metrics.ts'
 import { replicationMetrics } from '../metrics/replication-metrics.ts'
 import { type BudgetedService, serviceMemoryMetrics } from '../metrics/service-memory-metrics.ts'
 import { cleaningMetrics, directoryMetrics, diskMetrics } from '../metrics/storage-metrics.ts'
-import { type MeasuredSystem, systemMetrics } from '../metrics/system-metrics.ts'
+import { type MeasuredSystem, pauseMetrics, systemMetrics } from '../metrics/system-metrics.ts'
 import { type SeriesLimits, topicMetrics } from '../metrics/topic-metrics.ts'
 import type { Dispatcher } from '../net/dispatcher.ts'
 import type { Listener } from '../net/listener.ts'
@@ -70,7 +70,7 @@ export interface ObservedParts extends Pick<Coordinators, 'coordinator' | 'trans
   /** The systems on the log, by name. */
   readonly systems: ReadonlyMap<string, CountedHost & MeasuredSystem & BudgetedService>
   /** Counts paused definitions. Null if the broker hosts no services. */
-  readonly pauses: MeasuredSystem | null
+  readonly pauses: Parameters<typeof pauseMetrics>[0]
 }
 
 const CLOSE_MS_MAX = 2000
@@ -190,7 +190,8 @@ export class Observation {
     this.metrics.add(coordinatorMetrics(coordinator, transactions, registry, limits, parts.systems))
     this.metrics.add(cleaningMetrics(parts.compactor.counters, parts.housekeeping, parts.scrubber))
     this.metrics.add(clockMetrics(parts.clock))
-    this.metrics.add(systemMetrics([...parts.systems.values(), ...(parts.pauses ? [parts.pauses] : [])]))
+    this.metrics.add(systemMetrics(parts.systems.values()))
+    this.metrics.add(pauseMetrics(parts.pauses))
     this.metrics.add(serviceMemoryMetrics(parts.systems))
     const { rules, tables, audit } = parts.security
     this.#access = rules && { rules, roles: new RoleBook(tables, rules, this.#environment), audit }

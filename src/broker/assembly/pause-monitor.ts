@@ -2,7 +2,7 @@ import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { Turn } from '../../base/turn.ts'
 import type { DefinitionStatus } from '../../machine/system/service-access.ts'
-import type { SystemMetric, SystemSample } from '../../machine/system/system-metric.ts'
+import type { SystemSample } from '../../machine/system/system-metric.ts'
 import type { Owners } from './owners.ts'
 
 const POLL_MS = 1_000
@@ -10,13 +10,6 @@ const POLL_MS = 1_000
 const IDLE_POLLS = 10
 /** The most log lines of one scan. Deleting a user can pause 100,000 schedules. */
 const LOGGED_MAX = 100
-
-const PAUSED: SystemMetric = {
-  name: 'millrace_service_paused_definitions',
-  type: 'gauge',
-  labels: ['service'],
-  help: 'Definitions (such as webhooks, schedules or delay topics) that are paused because their owner lacks a permission.',
-}
 
 interface Watched {
   readonly service: string
@@ -26,7 +19,6 @@ interface Watched {
 
 /** Logs and counts the definitions on this broker that are paused for lack of a permission. It only reports, and enforces nothing. */
 export class PauseMonitor {
-  readonly metrics = [PAUSED]
   readonly #owners: Pick<Owners, 'isEnforced' | 'version'>
   readonly #environment: Environment
   readonly #logger: Logger

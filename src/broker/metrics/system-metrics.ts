@@ -42,3 +42,15 @@ function boundedRead(system: MeasuredSystem, { name, labels }: SystemMetric): Me
     return rest === null ? shown : [...shown, { labels: others, value: rest }]
   }
 }
+
+const PAUSED: SystemMetric = {
+  name: 'millrace_service_paused_definitions',
+  type: 'gauge',
+  labels: ['service'],
+  help: 'Definitions (such as webhooks, schedules or delay topics) that are paused because their owner lacks a permission.',
+}
+
+/** The metric of paused definitions. `monitor` is null if the broker hosts no services. */
+export function pauseMetrics(monitor: { samples(): Iterable<SystemSample> } | null): MetricSource {
+  return systemMetrics([{ metrics: [PAUSED], samples: () => monitor?.samples() ?? [] }])
+}

@@ -2,6 +2,7 @@ import { ByteAccount } from '../../base/byte-account.ts'
 import { END_OF_TURN } from '../../machine/machine.ts'
 import type { Agenda } from '../../machine/moments/agenda.ts'
 import { StateMap } from '../../machine/state-map.ts'
+import type { DefinitionStatus, DenialOf } from '../../machine/system/service-access.ts'
 import type { SourceTopic } from '../../machine/system/source-topics.ts'
 import type { SystemDecision, SystemMachine, SystemNow } from '../../machine/system/system-machine.ts'
 import type { SystemSample } from '../../machine/system/system-metric.ts'
@@ -15,6 +16,7 @@ import { namespacePage } from './namespaces/namespace-page.ts'
 import { PageScan } from './page-scan.ts'
 import { expire, firstExpiryTimer } from './settings/expiry.ts'
 import { SettingsKeeper } from './settings/keeper.ts'
+import { expiryDenial } from './settings/settings.ts'
 import { SketchChanges } from './sketches/sketch-changes.ts'
 import { Sketches } from './sketches/sketches.ts'
 import { TraceKeeper } from './trace-keeper.ts'
@@ -244,6 +246,13 @@ export class CounterMachine
       this.#namespaces.delete(namespace)
       this.#additions.delete(namespace)
     } else if (!this.#namespaces.has(namespace)) this.#namespaces.set(namespace, known)
+  }
+
+  /** Every machine has a copy of the settings, so only one reports them. */
+  *statuses(denialOf: DenialOf, partition: number): Iterable<DefinitionStatus> {
+    if (partition !== 0) return
+    for (const [name, { settings }] of this.#namespaces.entries())
+      if (settings !== null) yield [`${name} (ttl)`, expiryDenial(name, settings, denialOf)]
   }
 
   *checkpoint(): Generator<CounterEvent, void, undefined> {

@@ -140,8 +140,8 @@ export class WebhookMachine
     return samplesOf(metric, this.book)
   }
 
-  neededFrom(source: PartitionId): number {
-    return this.book.neededFrom(source)
+  neededFrom(source: PartitionId, _startOffset?: number, isPausedOnly = false): number {
+    return this.book.neededFrom(source, isPausedOnly)
   }
 
   /** Sends a dead letter whose topic was deleted to the topic that has the name now, which is created if necessary. */

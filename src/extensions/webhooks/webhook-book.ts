@@ -150,13 +150,13 @@ export class WebhookBook {
     }
   }
 
-  /** The first offset of a partition that any webhook may still ask for; infinity: none does. */
-  neededFrom(source: PartitionId): number {
+  /** The first offset of a partition that any webhook may still ask for; infinity: none does. `isDeniedOnly`: see `denied`. */
+  neededFrom(source: PartitionId, isDeniedOnly = false): number {
     const key = partitionKey(source)
     let first = Number.POSITIVE_INFINITY
     // It is asked for each partition of the cluster: of thousands of cursors only those are looked at that may be of this one.
-    for (const [, { cursors, replays }] of this.#held.entries())
-      for (const name of [key, ...replays]) {
+    for (const [id, { cursors, replays }] of this.#held.entries())
+      for (const name of isDeniedOnly && !this.denied.has(id) ? [] : [key, ...replays]) {
         const cursor = cursors.get(name)
         if (cursor === undefined || (name !== key && partitionKey(cursor.source) !== key)) continue
         first = Math.min(first, neededFrom({ ...cursor, next: this.positionOf(cursor) }))

@@ -724,6 +724,10 @@ export type CounterSettings = {
   "ttl"?: string
   /** The minimum time to keep the increment history of counters, such as `30d`. A recount uses this history to verify counter values. */
   "history_retention"?: string
+  /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
+  "owner"?: string
+  /** Why expiry is paused, such as a permission that the owner has lost. Omitted otherwise. */
+  "blocked_reason"?: string
 }
 
 export type CounterNamespace = {

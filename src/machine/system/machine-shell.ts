@@ -222,13 +222,13 @@ export class MachineShell<Command, Event, Reply, Query = never>
   }
 
   #heardOfStart(
-    { source, startOffset, wantedStart, isFormer = false, isWanted = false }: SourceStart,
+    { source, startOffset, wantedStart, isFormer, isWanted = false, isPausedOnly }: SourceStart,
     ticket: number,
     now: SystemNow,
   ): Outcome<Command, Event, Reply> {
     // What it has not taken, it needs, if it is to take it.
     const taken = isFormer ? Number.POSITIVE_INFINITY : (this.inbox.positionOf(source)?.offset ?? 0)
-    const neededFrom = Math.min(taken, this.#machine.neededFrom?.(source, startOffset) ?? taken)
+    const neededFrom = Math.min(taken, this.#machine.neededFrom?.(source, startOffset, isPausedOnly) ?? taken)
     const events = this.#machine.deletedBefore?.(source, startOffset, isWanted) ?? []
     const isPartial = events.length > 0
     if (neededFrom < wantedStart) this.#machine.makeRoom?.(source, startOffset, wantedStart, now)
@@ -305,8 +305,8 @@ export class MachineShell<Command, Event, Reply, Query = never>
   }
 
   /** See SystemMachine.statuses. */
-  statuses(denialOf: DenialOf): Iterable<DefinitionStatus> {
-    return this.#machine.statuses?.(denialOf) ?? []
+  statuses(denialOf: DenialOf, partition: number): Iterable<DefinitionStatus> {
+    return this.#machine.statuses?.(denialOf, partition) ?? []
   }
 
   /** The topics that it has written to or read. */

@@ -50,6 +50,8 @@ export interface SourceStart {
   readonly wantedStart: number
   /** The system does not read it any more, and needs nothing that it has not taken by now. */
   readonly isFormer?: boolean
+  /** Only the needs of definitions that are paused for lack of a permission count. */
+  readonly isPausedOnly?: boolean
   /** A client wants all before `startOffset` deleted. */
   readonly isWanted?: boolean
 }

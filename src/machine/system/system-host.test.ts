@@ -141,8 +141,7 @@ interface RigOptions {
 
 function rig(options: RigOptions = {}) {
   const { batchBytesMax = 1_000_000, Machine = WordCount, logger = silentLogger } = options
-  const log = options.log ?? new MemoryMachineLog()
-  const target = options.target ?? new Target()
+  const { log = new MemoryMachineLog(), target = new Target() } = options
   const environment = new ManualEnvironment()
   const machines: WordCount[] = []
   const host = new SystemHost<WordCommand, WordEvent, WordReply, WordQuery>({

@@ -158,9 +158,9 @@ export interface SystemMachine<Command, Event, Reply, Query = never> {
   recordFor?(id: number): RecordReference | null
   /**
    * The first offset from `startOffset` on, where the source begins now, that `recordFor` may still name; infinity: none that was taken.
-   * Must be there where that is.
+   * Must be there where that is. See `SourceStart.isPausedOnly`.
    */
-  neededFrom?(source: PartitionId, startOffset: number): number
+  neededFrom?(source: PartitionId, startOffset: number, isPausedOnly?: boolean): number
   /**
    * Retention would have a source begin at `wantedStart`, and has to leave what the machine needs before that: it may copy some of it to the
    * system's `copiesTopic`.
@@ -177,7 +177,7 @@ export interface SystemMachine<Command, Event, Reply, Query = never> {
   /** The values of one of the system's metrics, read when somebody scrapes. Must be there where there are metrics. */
   samples?(metric: string): Iterable<SystemSample>
   /** Lists the machine's definitions and why each is paused, for the log and a metric. Iterated across turns. */
-  statuses?(denialOf: DenialOf): Iterable<DefinitionStatus>
+  statuses?(denialOf: DenialOf, partition: number): Iterable<DefinitionStatus>
   /** The topic of these records was deleted before they were there. */
   undeliverable?(effect: Effect, now: SystemNow): SystemDecision<Command, Event, Reply>
 }

@@ -2,6 +2,7 @@ import type { SystemDecision, SystemNow } from '../../../machine/system/system-m
 import type { Count, CounterEvent } from '../counter-event.ts'
 import type { Namespace } from '../namespace.ts'
 import type { Touch } from '../trace-event.ts'
+import { expiryDenial } from './settings.ts'
 import type { ExpireCommand } from './settings-command.ts'
 
 type Decision = SystemDecision<ExpireCommand, CounterEvent, never>
@@ -53,12 +54,16 @@ export function firstExpiryTimer(namespace: string, ttlS: number, index: number)
 export function expire(
   { namespace, names }: ExpireCommand,
   known: Namespace | undefined,
-  { wallMs }: SystemNow,
+  { wallMs, denialOf }: SystemNow,
 ): Decision {
   const settings = known?.settings ?? null
   if (known === undefined || settings === null || settings.ttlS === null) {
     names?.return?.()
     return { events: [] }
+  }
+  if (expiryDenial(namespace, settings, denialOf) !== null) {
+    names?.return?.()
+    return { events: [], timers: [firstExpiryTimer(namespace, settings.ttlS, 0)] }
   }
   const nowS = Math.floor(wallMs / 1_000)
   const entries = names ?? known.counts.entriesOfNow()

@@ -3,7 +3,7 @@ import type { SystemDecision, SystemNow } from '../../../machine/system/system-m
 import type { CounterEvent } from '../counter-event.ts'
 import type { Namespace } from '../namespace.ts'
 import { expiryTimer } from './expiry.ts'
-import { HeldSettings } from './settings.ts'
+import { expiryDenial, HeldSettings } from './settings.ts'
 import type {
   ExpireCommand,
   SettingsCommand,
@@ -50,8 +50,11 @@ export class SettingsKeeper {
       events: [],
       replies: [{ ticket, reply: { settings: reply } }],
     })
-    if (command.kind === 'settings') return reply({ before, revision: before?.revision ?? 0 })
-    const { given } = command
+    if (command.kind === 'settings') {
+      const denial = before && expiryDenial(namespace, before, now.denialOf)
+      return reply({ before, revision: before?.revision ?? 0, ...(denial !== null && { denial }) })
+    }
+    const { given, owner } = command
     if (command.kind === 'configure') this.onConfigured()
     const known = before?.revision ?? this.#cleared?.revision ?? 0
     if (command.kind === 'adopt' && command.revision <= known && !command.isCurrent)
@@ -70,7 +73,7 @@ export class SettingsKeeper {
     }
     const held = given === null ? null : new HeldSettings(given, { revision, ...since })
     return {
-      events: [{ kind: 'configured', namespace, revision, given, ...since }],
+      events: [{ kind: 'configured', namespace, revision, given, ...since, ...(owner && { owner }) }],
       replies: reply({ before, revision }).replies!,
       // Who sets the same again every day would else put off for ever what is to be looked at less often.
       timers: held?.ttlS === before?.ttlS ? [] : [expiryTimer(namespace, held?.ttlS ?? null)],
@@ -86,8 +89,8 @@ export class SettingsKeeper {
     const replies = (settings: SnapshotReply) => [{ ticket, reply: { settings } }]
     if (command.kind === 'snapshot-settings') {
       const namespaces = Array.from(this.#names, (namespace) => {
-        const { given, revision } = this.#namespaces.get(namespace)!.settings!
-        return { namespace, given, revision }
+        const { given, revision, owner } = this.#namespaces.get(namespace)!.settings!
+        return { namespace, given, revision, owner }
       })
       return { events: [], replies: replies({ snapshot: { revision: this.#revision, namespaces } }) }
     }
@@ -132,8 +135,16 @@ export class SettingsKeeper {
   /** Says the settings of a namespace, for a checkpoint. */
   *said(namespace: string, { settings }: Namespace): Generator<CounterEvent, void, undefined> {
     if (settings === null) return
-    const { given, revision, ttlSinceS, historyRevision } = settings
-    yield { kind: 'configured', namespace, revision, given, ttlSinceS, historyRevision }
+    const { given, revision, ttlSinceS, historyRevision, owner } = settings
+    yield {
+      kind: 'configured',
+      namespace,
+      revision,
+      given,
+      ttlSinceS,
+      historyRevision,
+      ...(owner && { owner }),
+    }
   }
 
   /** Says what is known beside the namespaces that there are, for a checkpoint. */

@@ -87,6 +87,7 @@ it('settings that have not reached all counters are sent again, and then they ha
   const machines = new Map(MACHINE_KEYS.map((key) => [key, new CounterMachine()]))
   let away: string | null = '2'
   const port = {
+    authorize: () => undefined,
     isUnused: async () => false,
     async submit(key: string, command: CounterCommand) {
       if (key === away) return { refused: 'not-leader' }

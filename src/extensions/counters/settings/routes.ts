@@ -1,5 +1,6 @@
 import { type HttpAnswer, type HttpRequest, type HttpRoute, jsonAnswer } from '../../../base/http-route.ts'
 import { changedProblem, conditionOf, shownAnswer, versionedAnswer } from '../../../base/http-version.ts'
+import { ownershipFields } from '../../../base/owner.ts'
 import { isRefused } from '../../../machine/answers.ts'
 import type { RoutePort } from '../../../machine/system/system.ts'
 import type { CounterCommand, CounterQuery, CounterReply } from '../counter-command.ts'
@@ -7,7 +8,7 @@ import { MACHINE_KEYS, nameFault } from '../counter-name.ts'
 import { problem, refusedProblem } from '../problem.ts'
 import { DOCS } from '../route-docs.ts'
 import { NAMESPACE_PARAMETER } from '../shapes.ts'
-import { readSettings, type Settings } from './settings.ts'
+import { readSettings, rightsOfSettings, type Settings } from './settings.ts'
 import type { SettingsCommand, SettingsReply } from './settings-command.ts'
 import { SETTINGS } from './shapes.ts'
 
@@ -77,8 +78,13 @@ async function show(port: Port, request: HttpRequest): Promise<HttpAnswer> {
   if (await port.isUnused()) return notFound(request)
   const reply = await port.submit(FIRST, { kind: 'settings', namespace }, request)
   if (isRefused(reply)) return refusedProblem(reply)
-  const { before } = settingsOf(reply) as Kept
-  return before === null ? notFound(request) : shownAnswer(request, before.given, before.revision)
+  const { before, denial } = settingsOf(reply) as Kept
+  if (before === null) return notFound(request)
+  const body = { ...before.given, ...ownershipFields(before.owner, denial) }
+  // The ETag covers the settings, but not whether expiry is paused.
+  return denial === undefined
+    ? shownAnswer(request, body, before.revision)
+    : versionedAnswer(200, body, before.revision)
 }
 
 /** Has one machine decide about a change, and the others follow it. */
@@ -92,7 +98,8 @@ async function change(
   const fault = nameFault(namespace)
   if (fault !== null) return problem('bad-request', fault)
   if (given === null && (await port.isUnused())) return notFound(request)
-  const command: SettingsCommand = { kind: 'configure', namespace, given, ...conditionOf(request) }
+  const owner = given === null ? undefined : port.authorize(request, rightsOfSettings(namespace, given))
+  const command: SettingsCommand = { kind: 'configure', namespace, given, owner, ...conditionOf(request) }
   const reply = await port.submit(FIRST, command, request)
   if (isRefused(reply)) return refusedProblem(reply)
   const decided = settingsOf(reply)
@@ -107,7 +114,7 @@ async function change(
   const { fence: _, ...unfenced } = request
   const adopted = await Promise.all(
     MACHINE_KEYS.slice(1).map((key) =>
-      port.submit(key, { kind: 'adopt', namespace, given, revision }, unfenced),
+      port.submit(key, { kind: 'adopt', namespace, given, owner, revision }, unfenced),
     ),
   )
   const isKept = adopted.every((one) => !isRefused(one) && (settingsOf(one) as Kept).revision === revision)

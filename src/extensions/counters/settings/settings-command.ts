@@ -1,3 +1,4 @@
+import type { Owner } from '../../../base/owner.ts'
 import type { VersionCondition } from '../../../base/version-condition.ts'
 import type { Count } from '../counter-event.ts'
 import type { HeldSettings, Settings } from './settings.ts'
@@ -9,6 +10,7 @@ export type SettingsCommand =
       readonly kind: 'configure'
       readonly namespace: string
       readonly given: Settings | null
+      readonly owner?: Owner | undefined
       readonly condition?: VersionCondition
     }
   /** Has the other machines keep them too, unless they know newer ones. */
@@ -16,6 +18,7 @@ export type SettingsCommand =
       readonly kind: 'adopt'
       readonly namespace: string
       readonly given: Settings | null
+      readonly owner?: Owner | undefined
       readonly revision: number
       /** Set if the change comes from a current snapshot, and so cannot be a late one. */
       readonly isCurrent?: true
@@ -29,6 +32,7 @@ export interface SettingsSnapshot {
     readonly namespace: string
     readonly given: Settings
     readonly revision: number
+    readonly owner?: Owner | undefined
   }[]
 }
 
@@ -48,7 +52,7 @@ export type SettingsReply =
   | { readonly changed: string }
   | { readonly tooMany: number }
   /** The settings as they were, and the number of the change. */
-  | { readonly before: HeldSettings | null; readonly revision: number }
+  | { readonly before: HeldSettings | null; readonly revision: number; readonly denial?: string }
 
 /** Deletes what is older than the ttl of a namespace. */
 export interface ExpireCommand {

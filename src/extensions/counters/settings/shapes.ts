@@ -1,4 +1,5 @@
 import type { JsonSchema } from '../../../base/http-route.ts'
+import { ownershipMembers } from '../../../base/json-shapes.ts'
 import { LENGTH } from '../../../base/rate/definition.ts'
 
 /** The settings of a namespace of counters. */
@@ -25,6 +26,7 @@ export const SETTINGS: JsonSchema = {
       description:
         'The minimum time to keep the increment history of counters, such as `30d`. A recount uses this history to verify counter values.',
     },
+    ...ownershipMembers('expiry'),
   },
   title: 'CounterSettings',
   description: 'The settings of a counter namespace.',
