@@ -15,7 +15,10 @@ const SECTIONS: readonly Section[] = [
   { title: 'Process', names: /^(build_info|ready|event_loop|process|nodejs)/ },
   { title: 'Disk', names: /^(disk|directory|recover)/ },
   { title: 'Topics and partitions', names: /^(topic|partition|log_)/ },
-  { title: 'Requests and connections', names: /^(request|response|waiting|connection|network|certificate)/ },
+  {
+    title: 'Requests and connections',
+    names: /^(request|response|waiting|connection|network|certificate|endpoint)/,
+  },
   { title: 'Consumer groups and transactions', names: /^(group|transaction|coordinator)/ },
   { title: 'Compaction, retention and scrubbing', names: /^(compaction|retention|scrub)/ },
   {

@@ -139,9 +139,13 @@ export const LAYERS: readonly Layer[] = [
     ],
   },
   { folder: 'src/broker/assembly/', mayImport: ['src/'] },
-  { folder: 'src/gateway/http/', mayImport: ['src/base/', 'src/protocol/', 'src/client/'] },
-  { folder: 'src/gateway/rls/', mayImport: ['src/base/'] },
-  { folder: 'src/gateway/resp/', mayImport: ['src/base/'] },
+  { folder: 'src/gateway/admission/', mayImport: ['src/base/'] },
+  {
+    folder: 'src/gateway/http/',
+    mayImport: ['src/base/', 'src/protocol/', 'src/client/', 'src/gateway/admission/'],
+  },
+  { folder: 'src/gateway/rls/', mayImport: ['src/base/', 'src/gateway/admission/'] },
+  { folder: 'src/gateway/resp/', mayImport: ['src/base/', 'src/gateway/admission/'] },
   { folder: 'src/egress/', mayImport: ['src/base/'] },
   { folder: 'src/security/', mayImport: ['src/base/', 'src/protocol/'] },
   {
@@ -242,10 +246,11 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/limit-connection.ts'], modules: ['node:http', 'node:https', 'node:url'] },
   {
     files: [
+      'src/gateway/http/browser-check.ts',
       'src/gateway/http/ended-logins.ts',
       'src/gateway/http/entrance.ts',
       'src/gateway/http/framework.ts',
-      'src/gateway/http/http-connections.ts',
+      'src/gateway/http/http-connection.ts',
       'src/gateway/http/http-listener.ts',
       'src/gateway/http/idle-listener.ts',
     ],

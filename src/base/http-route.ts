@@ -3,6 +3,7 @@ import type { Caller, Operation, ResourceType } from './access.ts'
 import type { Fence } from './fence.ts'
 import type { IdempotencyKey } from './idempotency-key.ts'
 import type { May, Right } from './rights.ts'
+import type { UserTraffic } from './user-traffic.ts'
 
 /** An HTTP request as a route sees it. Not to be kept after its answer. */
 export interface HttpRequest extends Caller {
@@ -21,6 +22,8 @@ export interface HttpRequest extends Caller {
   readonly idempotency?: IdempotencyKey
   /** The lock that such a request names, if it does: nothing is to come of it where a later holder is known. */
   readonly fence?: Fence
+  /** The user's quotas and share of the event loop. Absent for a plain route. */
+  readonly traffic?: UserTraffic
   /** Fires when the client is gone before it was answered. */
   readonly aborted: AbortSignal
 }
@@ -111,7 +114,7 @@ export interface HttpRoute extends HttpShape {
   readonly notesChanges?: boolean
   /** Served at once and by itself: a GET without parameters and query, whose answer is no stream. */
   readonly isPlain?: boolean
-  /** The answer may take as long as its client likes, always or where the body says so. Half of the connections are kept from such requests. */
+  /** The answer may take as long as its client likes, always or where the body says so. Limited by `http.max.waiting.requests`. */
   readonly waits?: true | ((body: unknown) => boolean)
   /**
    * Answers a request that comes again under its Idempotency-Key as the first one, and carries out none of a lock's former holder. Other

@@ -4,6 +4,7 @@ import type { HttpRoute } from '../../base/http-route.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Network } from '../../base/network.ts'
+import type { Admission } from '../../gateway/admission/admission.ts'
 import type { System } from '../../machine/system/system.ts'
 import type { saltPassword } from '../../protocol/scram/keys.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
@@ -38,6 +39,8 @@ export interface BrokerSettings {
   readonly httpRoutes?: readonly HttpRoute[]
   /** The budget of file descriptors: the process', if not given. */
   readonly descriptors?: DescriptorBudget
+  /** The limits and queues of the HTTP, Redis and gRPC listeners. Set by `Broker.start`. */
+  readonly admission?: Admission
   /** The systems that it hosts: all that there are, if not said. */
   readonly systems?: readonly System[]
   /** The way by which systems send requests to the outside, closed with the broker: the machine's network, if not said. */

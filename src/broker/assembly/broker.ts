@@ -29,6 +29,7 @@ import { ALONE } from '../partition/consensus.ts'
 import { LocalTopics } from '../partition/local-topics.ts'
 import { logConfigOf } from '../partition/log-config-of.ts'
 import { PartitionRegistry } from '../partition/registry.ts'
+import { admissionOf } from './admission.ts'
 import { AuditTopic } from './audit-topic.ts'
 import type { BoundAddress, BrokerSettings, ClientPort, ClockedSettings } from './broker-settings.ts'
 import { endpointsOf, identityOf, openMember, receiveClaims } from './cluster.ts'
@@ -120,6 +121,7 @@ export class Broker {
     const descriptors = given.descriptors ?? processDescriptors()
     const counted = {
       descriptors,
+      admission: admissionOf(given),
       systems: SYSTEMS.map((system) => system.another()),
       sender: ownSender({ ...given, descriptors }, () => broker?.ports ?? null),
       ...given,

@@ -28,7 +28,9 @@ export async function openGate(
     metadata === undefined
       ? { options: fixed }
       : { options: dynamicValues(name, options, () => metadata.image.dynamicConfigs.broker), fallback: fixed }
-  const gate = await TlsGate.open({ name, ...given, environment, logger, protocol })
+  // The pool of unauthenticated connections already limits the handshakes of the other listeners.
+  const handshakesMax = metadata === undefined ? Number.POSITIVE_INFINITY : undefined
+  const gate = await TlsGate.open({ name, ...given, environment, logger, protocol, handshakesMax })
   metadata?.subscribe(({ kind }) => {
     if (kind === 'broker-configs-changed') void gate.reload()
   })

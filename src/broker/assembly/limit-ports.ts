@@ -32,14 +32,14 @@ export class LimitPorts {
   }
 
   async #open(settings: BrokerSettings, security: Security): Promise<void> {
-    const { options, systems = [], environment, logger, descriptors } = settings
+    const { options, systems = [], environment, logger, descriptors, admission } = settings
     const { rlsListener, respListener } = options
     const entryOf = (listener: OwnListener): OwnEntry => {
       const entry = new OwnEntry(options, listener)
       entry.open(security)
       return entry
     }
-    const around = { environment, logger, descriptors }
+    const around = { environment, logger, descriptors, admission }
     if (rlsListener !== null) {
       const { RlsListener } = await import('../../gateway/rls/rls-listener.ts')
       const methods = systems.flatMap((system) => system.methods)
@@ -48,6 +48,7 @@ export class LimitPorts {
         await RlsListener.open({
           ...rlsListener,
           methods,
+          connectionsMax: options.get('rls.max.connections'),
           entry: entryOf('RLS'),
           encryption: await openGate(settings, { name: 'RLS', protocol: 'h2' }),
           ...around,
@@ -63,6 +64,7 @@ export class LimitPorts {
         await RespListener.open({
           ...respListener,
           commands,
+          connectionsMax: options.get('resp.max.connections'),
           entry: entryOf('RESP'),
           encryption: await openGate(settings, { name: 'RESP' }),
           ...around,

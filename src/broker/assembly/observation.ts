@@ -25,6 +25,7 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { accessMetrics } from '../metrics/access-metrics.ts'
 import { type ClockState, clockMetrics } from '../metrics/clock-metrics.ts'
 import { type CountedHost, coordinatorMetrics } from '../metrics/coordinator-metrics.ts'
+import { endpointMetrics } from '../metrics/endpoint-metrics.ts'
 import { LoopDelay } from '../metrics/loop-delay.ts'
 import { single } from '../metrics/metric-family.ts'
 import { Metrics } from '../metrics/metrics.ts'
@@ -123,6 +124,7 @@ export class Observation {
       ],
     })
     metrics.add(diskMetrics(observation.fileSystem))
+    metrics.add(endpointMetrics(settings.admission?.endpoints ?? []))
     const routes = new HttpRoutes()
     routes.add(...healthRoutes(health), metricsRoute(metrics, observation.#delay))
     const isChosen = settings.mayBeWithoutHttp !== true
@@ -141,6 +143,7 @@ export class Observation {
       logger,
       connectionsMax: options.get('http.max.connections'),
       descriptors: settings.descriptors,
+      admission: settings.admission,
       bodyBytesMax: options.get('http.request.max.bytes'),
       headerTimeoutMs: options.get('http.header.timeout.ms'),
       entry: observation.#entry,

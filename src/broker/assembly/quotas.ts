@@ -37,7 +37,7 @@ export interface Quotas {
 
 /** The quotas of the metadata, enforced here as soon as the metadata show them. */
 export function openQuotas(
-  { options, environment }: BrokerSettings,
+  { options, environment, admission }: BrokerSettings,
   metadata: MetadataNode,
   member: ClusterMember | null,
 ): Quotas {
@@ -48,9 +48,11 @@ export function openQuotas(
     options.get('controller.quota.window.num') * options.get('controller.quota.window.size.seconds')
   const scope = dynamicOption('quota.scope', options, metadata)
   const isOfCluster = () => scope() === 'cluster'
-  const windows = { savedSeconds, windowSeconds, savedMutationSeconds, isOfCluster }
+  const isUnrestricted = options.get('authorizer.class.name') === ''
+  const windows = { savedSeconds, windowSeconds, savedMutationSeconds, isOfCluster, isUnrestricted }
   const others = member === null ? NO_OTHERS : othersOf(member.peers, metadata, options.nodeId)
   const clients = new ClientQuotas(clientQuotas, windows, environment, others)
+  if (admission !== undefined) admission.quotas = clients
   member?.peers.serve(QUOTA_USE, isNews, async (news, from) => {
     if (from !== null) clients.cluster.hear(from, news)
     return null

@@ -31,6 +31,7 @@ const BACKLOG = 511
 /** The longest time for which a client that comes too early is held. */
 const HELD_MS_MAX = 1000
 const SIZE_BYTES = 4
+const LISTENER_FULL = 'max.connections reached'
 const NO_DESCRIPTORS = 'out of file descriptors'
 /** The share of its connections for which there must be room again before a listener says so. */
 const ROOM_AGAIN_SHARE = 0.1
@@ -246,14 +247,15 @@ export class Listener {
 
   #accept(socket: Socket): void {
     const host = plainHost(socket.remoteAddress)
-    const fromHost = this.#perHost.get(host) ?? 0
-    const refusal = this.#refusal(host, fromHost)
+    let refusal = this.#refusal(host)
+    if ((refusal === LISTENER_FULL || refusal === NO_DESCRIPTORS) && this.#evictUnauthenticated())
+      refusal = this.#refusal(host)
     if (refusal !== null) {
       this.#tellRefusal(refusal, host)
       socket.destroy()
       return
     }
-    this.#perHost.set(host, fromHost + 1)
+    this.#perHost.set(host, (this.#perHost.get(host) ?? 0) + 1)
     const { acceptRate, connectionQuota } = this.#options
     const earlyMs = connectionQuota?.(host) ?? 0
     if (earlyMs > 0) {
@@ -328,11 +330,21 @@ export class Listener {
     const stranger = connection.isKnown ? null : this.#strangers.add(connection)
   }
 
-  #refusal(host: string, fromHost: number): string | null {
+  /** Closes the oldest connection that has not logged in, so that such connections cannot keep users out. */
+  #evictUnauthenticated(): boolean {
+    const victim = this.#strangers.oldest
+    if (victim === null) return false
+    this.#tellRefusal('displaced by a new connection before it authenticated', victim.info.clientHost)
+    victim.destroy()
+    return true
+  }
+
+  #refusal(host: string): string | null {
+    const fromHost = this.#perHost.get(host) ?? 0
     const { connectionsMax, connectionsPerHostMax } = this.#options
     if (this.#closing) return 'shutting down'
     if (connectionsMax !== undefined && this.#connections.size + this.#waiting.size >= connectionsMax)
-      return 'max.connections reached'
+      return LISTENER_FULL
     const hostMax =
       typeof connectionsPerHostMax === 'function' ? connectionsPerHostMax(host) : connectionsPerHostMax
     if (hostMax !== undefined && fromHost >= hostMax) return 'max.connections.per.ip reached'

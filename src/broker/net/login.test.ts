@@ -47,7 +47,11 @@ interface LoginRig extends NetRig {
   readonly refusals: string[]
 }
 
-async function startLoginRig(setting: Partial<LoginSetting> = {}, expiresMs?: number): Promise<LoginRig> {
+async function startLoginRig(
+  setting: Partial<LoginSetting> = {},
+  expiresMs?: number,
+  connectionsMax?: number,
+): Promise<LoginRig> {
   const environment = new ManualEnvironment()
   const users: string[] = []
   const refusals: string[] = []
@@ -69,6 +73,7 @@ async function startLoginRig(setting: Partial<LoginSetting> = {}, expiresMs?: nu
     },
     {
       environment,
+      connectionsMax,
       login: {
         environment,
         isRequired: true,
@@ -278,6 +283,18 @@ describe('a client that has to say who it is', () => {
     await known.next()
     expect(rig.budget.usedBytes).toBe(0)
     expect(await loggedIn(rig, 'bob')).toBeDefined()
+  })
+
+  it('yields to a new connection when the listener is full, and a user does not', async () => {
+    const rig = await startLoginRig({}, undefined, 2)
+    const known = await loggedIn(rig)
+    const slow = await rig.connect()
+    slow.write(handshake('LONG'))
+    await slow.next()
+    await loggedIn(rig)
+    await slow.closed
+    known.write(heartbeat())
+    await known.next()
   })
 
   it('is closed when it sends more than 512 KiB before, or takes more than 10 seconds (CVE-2022-34917)', async () => {

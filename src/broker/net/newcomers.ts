@@ -48,6 +48,16 @@ export class Newcomers<Kind> {
     if (place !== null) this.#all.leave(place)
   }
 
+  /** The oldest newcomer that has yet to do what is expected. */
+  get oldest(): Kind | null {
+    for (const place of this.#all.places()) {
+      const { newcomer } = place.item!
+      if (!this.#hasDone(newcomer)) return newcomer
+      this.#all.leave(place)
+    }
+    return null
+  }
+
   close(): void {
     this.#timer?.cancel()
     this.#timer = null

@@ -9,12 +9,34 @@ export const httpOptions = {
     { own: true, check: (text) => (text === NO_LISTENER ? null : hostAndPortFault(text)) },
   ),
   'http.max.connections': int(
+    '16384',
+    'Maximum number of HTTP connections, not counting those that have yet to authenticate. At the limit, the broker closes a connection of the user who has the most, preferably the longest-idle one. If that user is the one who connects and has no idle connection, the new connection is rejected.',
+    { min: 1, own: true },
+  ),
+  'http.max.waiting.requests': int(
+    '2048',
+    'Maximum number of open HTTP long polls and streams, and at most half of http.max.connections. A user who has less than 1/16 of http.max.waiting.requests.per.user is exempt.',
+    { min: 1, own: true },
+  ),
+  'http.max.waiting.requests.per.user': int(
     '256',
-    'Maximum number of HTTP connections. At the limit, the broker closes the longest-idle connection, or the new one if none is idle.',
-    {
-      min: 1,
-      own: true,
-    },
+    'Maximum number of open HTTP long polls and streams of one user.',
+    { min: 1, own: true },
+  ),
+  'endpoint.max.connections.per.user': int(
+    '2147483647',
+    'Maximum number of connections of one user to each of the HTTP, Redis and gRPC listeners. Even without this limit, a user cannot keep other users from connecting.',
+    { min: 1, own: true },
+  ),
+  'endpoint.max.unauthenticated.connections': int(
+    '2048',
+    'Maximum number of HTTP, Redis and gRPC connections, in total, that have not authenticated yet. At the limit, the broker closes the oldest such connection of the address that has the most.',
+    { min: 1, own: true },
+  ),
+  'endpoint.request.memory.max.bytes': int(
+    '67108864',
+    'Maximum memory for requests in progress and unsent responses on each of the HTTP, Redis and gRPC listeners, in bytes. One user can use half of it, and can always use 1/32 of it. At least 4 times http.request.max.bytes is used.',
+    { min: 1_048_576, own: true },
   ),
   'http.request.max.bytes': int('1048576', 'Maximum size of an HTTP request body, in bytes.', {
     min: 0,

@@ -8,6 +8,7 @@ import type { Authenticator } from '../../base/access.ts'
 import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
 import { silentLogger } from '../../base/logger.ts'
+import { Admission } from '../admission/admission.ts'
 import { Health, healthRoutes } from './health.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
@@ -138,6 +139,7 @@ it('lets others in however many wait for their refusal', async () => {
     ...SETTING,
     routes,
     connectionsMax: 2,
+    admission: new Admission(systemEnvironment, { 'endpoint.max.unauthenticated.connections': 2 }),
     entry: { authenticator: { ...authenticator!, byPassword }, authorizer },
   })
   const get = (user: string) =>

@@ -1,14 +1,22 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
-import { type FastifyError, type FastifyReply, type FastifyRequest, fastify } from 'fastify'
+import {
+  type FastifyError,
+  type FastifyInstance,
+  type FastifyReply,
+  type FastifyRequest,
+  fastify,
+} from 'fastify'
 import { ProblemError } from '../../base/http-problem.ts'
 import type { HttpAnswer, HttpRoute } from '../../base/http-route.ts'
 import type { Logger } from '../../base/logger.ts'
 import { plainHost } from '../../base/plain-host.ts'
 import { rightsOf, sightOf } from '../../base/rights.ts'
+import { UNIT_BYTES } from '../admission/fair-queue.ts'
 import type { Entrance } from './entrance.ts'
 import { fenceOf } from './fence.ts'
+import type { HttpExchange } from './http-connection.ts'
 import { idempotencyOf } from './idempotency.ts'
-import { httpProblem, type ProblemName, problemAnswer } from './problem.ts'
+import { httpProblem, limitReached, type ProblemName, problemAnswer } from './problem.ts'
 import { failed, serve } from './serving.ts'
 import { schemaOf, shapeFault, typed } from './shape.ts'
 
@@ -16,24 +24,21 @@ interface FrameworkOptions {
   readonly routes: Iterable<HttpRoute>
   readonly logger: Logger
   readonly bodyBytesMax: number
-  readonly connectionsMax: number
   /** The place where all who come here were admitted. */
   readonly entrance: Entrance
 }
 
 /** The part of the gateway that finds routes and reads bodies, by fastify. It takes 0.1 s to load, and some 20 MB. */
 export interface Framework {
-  serve(request: IncomingMessage, response: ServerResponse): void
+  serve(exchange: HttpExchange): void
   close(): Promise<void>
 }
 
-const TOO_MANY: HttpAnswer = {
-  ...problemAnswer(
-    'too-many-waiting',
-    'long-polling and streaming requests already use half of http.max.connections: retry later, or raise that setting',
-  ),
-  headers: { 'retry-after': '1' },
-}
+/** A smaller response is written to the socket at once, and is not counted as request memory. */
+const SMALL_RESPONSE_BYTES = 1_024
+const EXCHANGE = Symbol('exchange')
+
+type ServedRequest = IncomingMessage & { [EXCHANGE]?: HttpExchange }
 
 const NO_JSON = 'the request body must be JSON, with the header content-type: application/json'
 const NO_PATH = 'the URL path is not valid percent-encoded UTF-8: write a literal % as %25'
@@ -53,7 +58,6 @@ const PROBLEM_OF_STATUS: { readonly [status: number]: ProblemName } = {
 /** Opens the framework for these routes. */
 export async function openFramework(options: FrameworkOptions): Promise<Framework> {
   const { routes, logger, bodyBytesMax } = options
-  const waiting = { count: 0, max: Math.ceil(options.connectionsMax / 2) }
   const app = fastify({
     logger: false,
     bodyLimit: Math.max(1, bodyBytesMax),
@@ -66,7 +70,7 @@ export async function openFramework(options: FrameworkOptions): Promise<Framewor
     },
     schemaErrorFormatter: ([fault], place) => new Error(shapeFault(fault!, place)),
   })
-  app.removeContentTypeParser('text/plain')
+  parseJsonInSlices(app)
   for (const route of routes)
     app.route({
       method: route.method,
@@ -81,8 +85,8 @@ export async function openFramework(options: FrameworkOptions): Promise<Framewor
           throw httpProblem('bad-request', 'this operation requires a JSON request body')
       },
       handler: (request, reply) => {
-        if (isWaiting(route, request.body) && !mayWait(waiting, reply)) return send(reply, TOO_MANY)
-        return answer(route, request, reply, options)
+        const refusal = isWaiting(route, request.body) ? startWaiting(exchangeOf(request)) : null
+        return refusal === null ? answer(route, request, reply, options) : send(reply, refusal)
       },
     })
   // Before a body is looked at, which may be of any kind then.
@@ -110,9 +114,29 @@ export async function openFramework(options: FrameworkOptions): Promise<Framewor
   })
   await app.ready()
   return {
-    serve: (request, response) => app.routing(request, response),
+    serve(exchange) {
+      const request: ServedRequest = exchange.request
+      request[EXCHANGE] = exchange
+      app.routing(request, exchange.response)
+    },
     close: () => app.close(),
   }
+}
+
+function exchangeOf({ raw }: FastifyRequest): HttpExchange {
+  return (raw as ServedRequest)[EXCHANGE]!
+}
+
+/** A body that arrives after its request was started is parsed, and its route is run, in a later slice of the user. */
+function parseJsonInSlices(app: FastifyInstance): void {
+  const parse = app.getDefaultJsonParser('error', 'error')
+  app.removeAllContentTypeParsers()
+  app.addContentTypeParser('application/json', { parseAs: 'string' }, (request, body: string, done) => {
+    const { connection, bodyBytes } = exchangeOf(request)
+    const { queue } = connection.slot.account
+    if (queue.isRunning && bodyBytes > 0) void parse(request, body, done)
+    else queue.submit(1 + body.length / UNIT_BYTES, () => void parse(request, body, done))
+  })
 }
 
 function isEmpty(headers: IncomingHttpHeaders): boolean {
@@ -146,12 +170,18 @@ function isWaiting({ waits }: HttpRoute, body: unknown): boolean {
   return typeof waits === 'function' ? waits(body) : waits === true
 }
 
-/** Counts a request that may wait, until it is answered. False: there are too many. */
-function mayWait(waiting: { count: number; readonly max: number }, reply: FastifyReply): boolean {
-  if (waiting.count >= waiting.max) return false
-  waiting.count++
-  reply.raw.once('close', () => waiting.count--)
-  return true
+/** Counts a long poll or stream until its response ends. Returns the error response if there are too many. */
+function startWaiting({ connection: { slot }, response }: HttpExchange): HttpAnswer | null {
+  const { waiting } = slot.account
+  if (!waiting.fits(1)) {
+    const limit = `http.max.waiting.requests${waiting.hasRoom(1) ? '' : '.per.user'}`
+    slot.rejected(limit)
+    return limitReached('too many long polls and streams are open', limit, 'too-many-waiting')
+  }
+  if (response.destroyed) return null
+  waiting.add(1)
+  response.once('close', () => waiting.add(-1))
+  return null
 }
 
 async function answer(
@@ -161,6 +191,7 @@ async function answer(
   { entrance, logger }: FrameworkOptions,
 ): Promise<FastifyReply> {
   let gone: AbortSignal | null = null
+  const exchange = exchangeOf(request)
   const caller = {
     principal: entrance.principalOf(request.raw),
     clientHost: plainHost(request.socket.remoteAddress),
@@ -176,6 +207,7 @@ async function answer(
     parameters: texts(request.params as object),
     query: texts(request.query as object),
     body: request.body,
+    traffic: exchange.connection.slot.account,
     headers: request.headers as Record<string, string>,
     ...(idempotency === null ? {} : { idempotency }),
     ...(fence === null ? {} : { fence }),
@@ -185,7 +217,10 @@ async function answer(
       return gone
     },
   }
-  return send(reply, await serve(route, asked, logger))
+  const result = await serve(route, asked, logger)
+  if (typeof result.body === 'string' && result.body.length > SMALL_RESPONSE_BYTES)
+    exchange.connection.hold(exchange, result.body.length)
+  return send(reply, result)
 }
 
 /** Fires when the connection is closed, or has been. */

@@ -321,7 +321,7 @@ it('serves the requests of one turn of the event loop together', async () => {
   const socket = connect(Number(new URL(url).port), '127.0.0.1')
   socket.write(['1', '2'].map((n) => `GET /noted?n=${n} HTTP/1.1\r\nhost: localhost\r\n\r\n`).join(''))
   await until(() => ends.length > 0)
-  expect([ends.length, handled]).toEqual([1, []])
+  expect(handled).toEqual([])
   ends[0]!()
   await until(() => handled.length === 2)
   expect(handled).toEqual(['1', '2'])

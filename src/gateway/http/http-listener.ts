@@ -1,23 +1,24 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
-import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
+import { ANONYMOUS } from '../../base/access.ts'
 import type { Encryption } from '../../base/encryption.ts'
-import type { Environment } from '../../base/environment.ts'
 import { ProblemError } from '../../base/http-problem.ts'
 import type { HttpAnswer, HttpRoute } from '../../base/http-route.ts'
-import type { Logger } from '../../base/logger.ts'
 import { plainHost } from '../../base/plain-host.ts'
 import { type Entry, rightsOf, sightOf } from '../../base/rights.ts'
+import { DEFAULT_LIMITS, LISTEN_BACKLOG } from '../admission/admission.ts'
+import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
+import { Endpoint, type EndpointOptions } from '../admission/endpoint.ts'
 import { BrowserCheck } from './browser-check.ts'
 import { EndedLogins } from './ended-logins.ts'
 import { Entrance } from './entrance.ts'
 import type { Framework } from './framework.ts'
-import { HttpConnections } from './http-connections.ts'
+import { HttpConnection, type HttpExchange } from './http-connection.ts'
 import type { HttpRoutes } from './http-routes.ts'
-import { problemAnswer } from './problem.ts'
+import { limitReached, problemAnswer } from './problem.ts'
 import { failed, serve } from './serving.ts'
 
-export interface HttpListenerOptions {
+export interface HttpListenerOptions extends EndpointOptions {
   readonly host: string
   /** 0: one that is free. */
   readonly port: number
@@ -25,14 +26,8 @@ export interface HttpListenerOptions {
   readonly routes: HttpRoutes
   /** Loads the framework before anybody can connect; else the first request that needs it does, and holds all others for 0.1 s. */
   readonly isLoadedAtOnce: boolean
-  readonly environment: Environment
-  readonly logger: Logger
+  /** The maximum number of authenticated connections. */
   readonly connectionsMax: number
-  /**
-   * The descriptors that the process may have open. A connection takes one of the others' share, so that whoever looks at
-   * a broker can do so while its clients have taken theirs. No limit if there is none.
-   */
-  readonly descriptors?: DescriptorBudget | undefined
   readonly bodyBytesMax: number
   /** The time for the head of a request; for all of it twice that. */
   readonly headerTimeoutMs: number
@@ -54,12 +49,13 @@ export class HttpListener {
   readonly #options: HttpListenerOptions
   readonly #server: Server
   readonly #plain: ReadonlyMap<string, HttpRoute>
-  readonly #connections: HttpConnections
+  readonly #endpoint: Endpoint
+  readonly #connections = new Map<Socket, HttpConnection>()
+  /** The server's own listeners for new connections, which start to read requests. */
+  readonly #readers: readonly ((socket: Socket) => void)[]
   readonly #entrance: Entrance
   readonly #browserCheck: BrowserCheck
   readonly #endedLogins: EndedLogins
-  /** Requests of this turn of the event loop. */
-  #arrived: (readonly [IncomingMessage, ServerResponse])[] = []
   #framework: Framework | null = null
   #loading: Promise<Framework> | null = null
   #isClosing = false
@@ -76,36 +72,27 @@ export class HttpListener {
         requestTimeout: options.headerTimeoutMs * 2,
         connectionsCheckingInterval: Math.min(TIMEOUT_CHECK_MS_MAX, options.headerTimeoutMs),
       },
-      (request, response) => this.#arrive(request, response),
+      (request, response) =>
+        this.#connections.get(request.socket)?.receive(request, response, options.bodyBytesMax),
     )
-    this.#connections = new HttpConnections(options.connectionsMax)
+    const { connectionsMax, admission } = options
+    const limits = admission?.limits ?? DEFAULT_LIMITS
+    // Requests that wait must leave connections to those that do not.
+    const waitingMax = Math.min(limits['http.max.waiting.requests'], Math.ceil(connectionsMax / 2))
+    this.#endpoint = new Endpoint('http', options, {
+      connectionsLimit: 'http.max.connections',
+      connectionsMax,
+      waitingMax,
+      waitingPerUserMax: Math.min(limits['http.max.waiting.requests.per.user'], waitingMax),
+    })
     this.#entrance = new Entrance(options.entry)
     // A browser sends no credentials for a rebound name, and rejects the broker's certificate for it.
     const isRebindable = options.entry.authenticator === null && !options.encryption
     this.#browserCheck = new BrowserCheck(isRebindable ? (options.hostNames ?? []) : ['*'])
-    this.#endedLogins = new EndedLogins(options.environment, this.#entrance, () =>
-      this.#connections.unanswered(),
-    )
+    this.#endedLogins = new EndedLogins(options.environment, this.#entrance, () => this.#unanswered())
     this.#server.on('clientError', refuse)
-    // Before anything is read of it.
-    this.#server.prependListener('connection', (socket: Socket) => {
-      if (!this.#mayStay(socket)) socket.destroy()
-    })
-    if (options.encryption) this.#encrypt(options.encryption)
-  }
-
-  /** Has the encrypted socket take the place of the accepted one, for all who hear of connections, after the handshake. */
-  #encrypt(encryption: Encryption): void {
-    const server = this.#server
-    const serving = server.listeners('connection')
-    server.removeAllListeners('connection')
-    server.on('connection', (accepted: Socket) =>
-      encryption.welcome(accepted, (client) => {
-        if (client === null) return
-        if (client.user !== null) this.#entrance.welcome(client.socket, client.user)
-        for (const serve of serving) serve.call(server, client.socket)
-      }),
-    )
+    this.#readers = this.#server.listeners('connection') as ((socket: Socket) => void)[]
+    this.#server.removeAllListeners('connection').on('connection', (socket: Socket) => this.#accept(socket))
   }
 
   /**
@@ -128,7 +115,7 @@ export class HttpListener {
     const { host, port, logger } = this.#options
     await new Promise<void>((resolve, reject) => {
       this.#server.once('error', reject)
-      this.#server.listen(bound ?? { host, port }, () => {
+      this.#server.listen(bound ?? { host, port }, LISTEN_BACKLOG, () => {
         this.#server.off('error', reject)
         resolve()
       })
@@ -155,7 +142,7 @@ export class HttpListener {
     this.#isClosing = true
     this.#options.encryption?.close()
     const deadline = this.#options.environment.setTimer(deadlineMs, () => this.#server.closeAllConnections())
-    for (const response of this.#connections.unanswered()) endConnection(response)
+    for (const response of this.#unanswered()) endConnection(response)
     await new Promise<void>((resolve) => {
       this.#server.close(() => resolve())
       this.#server.closeIdleConnections()
@@ -168,67 +155,81 @@ export class HttpListener {
     )
   }
 
-  #mayStay(socket: Socket): boolean {
-    const { descriptors } = this.#options
-    if (!this.#connections.add(socket)) return false
-    if (descriptors === undefined) return true
-    if (!descriptors.take('other')) return false
-    socket.once('close', () => descriptors.release('other'))
-    return true
+  *#unanswered(): Generator<ServerResponse, void, undefined> {
+    for (const { unanswered } of this.#connections.values())
+      for (const { response } of unanswered) yield response
   }
 
-  /**
-   * Takes up a request, to be served at the end of the turn together with the others that have come in it. All of them go
-   * through each step before the next one then, whose code is still in the processor's caches: half the time for each.
-   */
-  #arrive(request: IncomingMessage, response: ServerResponse): void {
-    if (!this.#connections.begin(request.socket, response)) request.socket.destroy()
-    else if (this.#arrived.push([request, response]) === 1)
-      this.#options.environment.afterTurn(() => {
-        const arrived = this.#arrived
-        this.#arrived = []
-        for (const [one, its] of arrived) this.#take(one, its)
-      })
+  #accept(socket: Socket): void {
+    const slot = this.#endpoint.accept(plainHost(socket.remoteAddress), () => socket.destroy())
+    if (slot === null) {
+      socket.destroy()
+      return
+    }
+    socket.once('close', () => slot.release())
+    const { encryption } = this.#options
+    if (!encryption) this.#connect(socket, slot, null)
+    else encryption.welcome(socket, (client) => client && this.#connect(client.socket, slot, client.user))
   }
 
-  #take(request: IncomingMessage, response: ServerResponse): void {
+  /** `certified`: the user that the client's certificate names. */
+  #connect(socket: Socket, slot: ClientSlot, certified: string | null): void {
+    const user = this.#options.entry.authenticator === null ? (certified ?? ANONYMOUS.name) : null
+    if (user !== null && this.#endpoint.logIn(slot, user) !== null) {
+      socket.destroy()
+      return
+    }
+    if (certified !== null) this.#entrance.welcome(socket, certified)
+    this.#connections.set(socket, new HttpConnection(socket, slot, this.#start))
+    socket.once('close', () => this.#connections.delete(socket))
+    for (const read of this.#readers) read.call(this.#server, socket)
+  }
+
+  readonly #start = (exchange: HttpExchange): void => {
+    const { request, response } = exchange
     if (this.#isClosing) endConnection(response)
     const { headers, method, url = '/' } = request
     const route = method === 'GET' || method === 'HEAD' ? this.#plain.get(url.split('?', 1)[0]!) : undefined
     const refusal = route === undefined ? this.#browserCheck.check(headers) : null
-    if (refusal !== null) {
-      send(response, refusal)
-      return
-    }
-    const admission = route?.needs === 'nothing' ? null : this.#entrance.admit(request)
-    if (admission === null) this.#serve(route, request, response)
-    else void this.#serveAdmitted(admission, route, request, response)
+    const login = refusal !== null || route?.needs === 'nothing' ? null : this.#entrance.admit(request)
+    if (login === null) this.#serve(exchange, route, refusal)
+    else void this.#logIn(exchange, login).then((failure) => this.#serve(exchange, route, failure))
   }
 
-  async #serveAdmitted(
-    admission: Promise<HttpAnswer | null>,
-    route: HttpRoute | undefined,
-    request: IncomingMessage,
-    response: ServerResponse,
-  ): Promise<void> {
-    this.#connections.know(response, false)
+  /** Resolves to the error response, or to null in a time slice of the authenticated user. */
+  async #logIn(exchange: HttpExchange, login: Promise<HttpAnswer | null>): Promise<HttpAnswer | null> {
+    const { request, response, connection, bodyBytes } = exchange
     try {
-      const refusal = await admission
-      if (refusal === null) {
-        this.#connections.know(response, true)
-        this.#endedLogins.follow()
-        this.#serve(route, request, response)
-      } else send(response, refusal)
+      const refusal = await login
+      if (refusal !== null) return refusal
     } catch (error) {
-      if (error instanceof ProblemError) send(response, error.answer)
-      else send(response, failed(error, request.url ?? '/', this.#options.logger))
+      return error instanceof ProblemError
+        ? error.answer
+        : failed(error, request.url ?? '/', this.#options.logger)
     }
+    this.#endedLogins.follow()
+    const { authorization } = request.headers
+    if (authorization === connection.authorization) return null
+    const limit = this.#endpoint.logIn(connection.slot, this.#entrance.principalOf(request).name)
+    if (limit !== null) {
+      endConnection(response)
+      return limitReached('too many connections', limit)
+    }
+    connection.authorization = authorization
+    await connection.slot.account.nextSlice(bodyBytes)
+    return null
   }
 
-  #serve(route: HttpRoute | undefined, request: IncomingMessage, response: ServerResponse): void {
-    if (route !== undefined) void this.#serveAsItIs(route, request, response)
-    else if (this.#framework !== null) this.#framework.serve(request, response)
-    else void this.#serveLater(request, response)
+  #serve(exchange: HttpExchange, route: HttpRoute | undefined, refusal: HttpAnswer | null): void {
+    const { connection, request, response } = exchange
+    if (request.socket.destroyed) return
+    if (refusal !== null) send(response, refusal)
+    else if (!connection.reserveBody(exchange))
+      send(response, limitReached('too many requests are in progress', MEMORY_LIMIT_NAME))
+    else if (route !== undefined) void this.#serveAsItIs(route, request, response)
+    else if (this.#framework !== null) this.#framework.serve(exchange)
+    else void this.#serveLater(exchange)
+    connection.started()
   }
 
   async #serveAsItIs(route: HttpRoute, request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -242,10 +243,11 @@ export class HttpListener {
     send(response, await serve(route, asked, this.#options.logger))
   }
 
-  async #serveLater(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #serveLater(exchange: HttpExchange): Promise<void> {
+    const { request, response } = exchange
     try {
       const framework = await this.#load()
-      framework.serve(request, response)
+      framework.serve(exchange)
     } catch (error) {
       send(response, failed(error, request.url ?? '/', this.#options.logger))
     }

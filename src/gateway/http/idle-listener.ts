@@ -1,5 +1,6 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { faultFields } from '../../base/logger.ts'
+import { LISTEN_BACKLOG } from '../admission/admission.ts'
 import type { HttpListener, HttpListenerOptions } from './http-listener.ts'
 
 /**
@@ -23,7 +24,7 @@ export class IdleListener {
     const server = listener.#server
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject)
-      server.listen({ host: options.host, port: options.port }, () => {
+      server.listen({ host: options.host, port: options.port, backlog: LISTEN_BACKLOG }, () => {
         server.off('error', reject)
         resolve()
       })

@@ -19,6 +19,8 @@ export type ProblemName =
   | 'profile-running'
   | 'record-rejected'
   | 'shutting-down'
+  | 'limit-reached'
+  | 'quota-exceeded'
   | 'too-many-waiting'
   | 'unavailable'
   | 'unknown-topic'
@@ -41,6 +43,8 @@ const PROBLEMS: { readonly [Name in ProblemName]: readonly [status: number, titl
   'profile-running': [409, 'Profile already in progress'],
   'record-rejected': [422, 'Record rejected by the topic'],
   'shutting-down': [503, 'Broker shutting down'],
+  'limit-reached': [503, 'Listener limit reached'],
+  'quota-exceeded': [429, 'Client quota exceeded'],
   'too-many-waiting': [503, 'Too many long-polling requests'],
   unavailable: [503, 'Partition temporarily unavailable'],
   'unknown-topic': [404, 'Unknown topic or partition'],
@@ -61,4 +65,14 @@ export function problemAnswer(problem: ProblemName, detail: string, more: object
 /** The error that a route throws where it has nothing better to say. */
 export function httpProblem(problem: ProblemName, detail: string): ProblemError {
   return new ProblemError(problemAnswer(problem, detail))
+}
+
+/** The response to a request that exceeds a limit of the listener. It is not 429, which a rate limit check returns. */
+export function limitReached(
+  what: string,
+  limit: string,
+  problem: ProblemName = 'limit-reached',
+): HttpAnswer {
+  const answer = problemAnswer(problem, `${what} (${limit}): retry later, or raise that limit`, { limit })
+  return { ...answer, headers: { 'retry-after': '1' } }
 }

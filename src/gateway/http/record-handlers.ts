@@ -1,29 +1,58 @@
 import { CLUSTER_NAME } from '../../base/access.ts'
+import { ByteBudget } from '../../base/byte-budget.ts'
 import type { Environment } from '../../base/environment.ts'
 import { eventsAnswer, type HttpEvent } from '../../base/http-events.ts'
 import { type HttpAnswer, type HttpRequest, jsonAnswer } from '../../base/http-route.ts'
+import type { UserTraffic } from '../../base/user-traffic.ts'
 import { jsonRecord, recordOfJson } from '../../client/json-record.ts'
 import type { OutgoingRecord, Receipt } from '../../client/record.ts'
 import { clientProblem } from './client-problem.ts'
 import { cursorOf, positionsOf } from './cursor.ts'
 import { httpProblem } from './problem.ts'
+import { checkQuota, quotaBytesOf } from './record-quotas.ts'
 import type { Page, PageLimits, Positions } from './record-reader.ts'
 import { type OwnBroker, TopicRecords } from './topic-records.ts'
 
 const MS_OF_SECOND = 1000
 /** Where no record comes for so long, the client is told that the connection lives. */
 const WATCH = { recordsMax: 100, waitMs: 15_000 }
+/** The unacknowledged records of one user. All users share one producer, and wait behind these bytes. */
+const WRITING_BYTES_MAX = 2 * 1024 * 1024
 
 /** The handlers of the routes for records: they translate between HTTP and a client of Kafka. */
 export class RecordHandlers {
   readonly records: TopicRecords
+  readonly #environment: Environment
+  readonly #writing = new WeakMap<UserTraffic, ByteBudget>()
 
   constructor(own: OwnBroker, environment: Environment) {
     this.records = new TopicRecords(own, environment)
+    this.#environment = environment
   }
 
-  async write({ parameters, body, may }: HttpRequest): Promise<HttpAnswer> {
+  async write(request: HttpRequest): Promise<HttpAnswer> {
+    const { body } = request
+    const traffic = request.traffic!
+    checkQuota(traffic, 'produce')
     const outgoing = (Array.isArray(body) ? body : [body]).map(recordAt)
+    const bytes = quotaBytesOf(outgoing)
+    traffic.chargeBytes('produce', bytes)
+    const writing = this.#writing.get(traffic) ?? new ByteBudget(WRITING_BYTES_MAX)
+    this.#writing.set(traffic, writing)
+    await new Promise<void>((resolve) => {
+      if (writing.take(bytes, () => resolve(traffic.nextSlice(bytes)))) resolve()
+    })
+    try {
+      // The memory of a closed connection is no longer counted, so its records must not pile up here.
+      if (writing.waitingCount > 0 && request.aborted.aborted)
+        throw httpProblem('bad-request', 'the client disconnected')
+      return await this.#write(request, outgoing)
+    } finally {
+      writing.release(bytes)
+    }
+  }
+
+  async #write({ parameters, may }: HttpRequest, outgoing: readonly OutgoingRecord[]): Promise<HttpAnswer> {
     try {
       const topic = parameters['topic']!
       // Asked where there is no such topic: else a refusal would be noted that was none.
@@ -43,6 +72,7 @@ export class RecordHandlers {
     const topic = request.parameters['topic']!
     const partition = Number(request.parameters['partition'])
     const { offset } = request.query
+    checkQuota(request.traffic!, 'consume')
     try {
       const positions =
         offset === 'earliest' || offset === 'latest'
@@ -57,6 +87,7 @@ export class RecordHandlers {
 
   async readTopic(request: HttpRequest): Promise<HttpAnswer> {
     const topic = request.parameters['topic']!
+    checkQuota(request.traffic!, 'consume')
     try {
       const positions = await this.#begin(topic, request.query['cursor']!)
       const page = await this.records.read(topic, positions, limitsOf(request))
@@ -72,18 +103,27 @@ export class RecordHandlers {
     try {
       const cursor = request.headers?.['last-event-id'] ?? request.query['cursor']!
       const positions = await this.#begin(topic, cursor)
-      return eventsAnswer(this.#events(topic, positions, request.aborted))
+      return eventsAnswer(this.#events(topic, positions, request))
     } catch (error) {
       return clientProblem(error)
     }
   }
 
-  async *#events(topic: string, begin: Positions, aborted: AbortSignal): AsyncGenerator<HttpEvent | null> {
+  async *#events(topic: string, begin: Positions, request: HttpRequest): AsyncGenerator<HttpEvent | null> {
+    const { aborted } = request
+    const traffic = request.traffic!
     const positions = new Map(begin)
     // The head of the answer leaves with the first event.
     yield null
     while (!aborted.aborted && !this.records.isDraining) {
-      const page = await this.records.read(topic, positions, { ...WATCH, aborted })
+      const throttle = traffic.throttle('consume')
+      if (throttle !== null) {
+        const delayMs = Math.min(throttle.delayMs, MS_OF_SECOND)
+        await new Promise<void>((resolve) => this.#environment.setTimer(delayMs, resolve))
+        yield null
+        continue
+      }
+      const page = await this.records.read(topic, positions, { ...WATCH, aborted, traffic })
       for (const record of page.records) {
         positions.set(record.partition, record.offset + 1)
         yield { id: cursorOf(positions), data: jsonRecord(record, false) }
@@ -116,8 +156,13 @@ function shownReceipt({ partition, offset, timestampMs }: Receipt): object {
   return { partition, offset, timestamp: timestampMs }
 }
 
-function limitsOf({ query, aborted }: HttpRequest): PageLimits {
-  return { recordsMax: Number(query['limit']), waitMs: Number(query['wait']) * MS_OF_SECOND, aborted }
+function limitsOf({ query, aborted, traffic }: HttpRequest): PageLimits {
+  return {
+    recordsMax: Number(query['limit']),
+    waitMs: Number(query['wait']) * MS_OF_SECOND,
+    aborted,
+    traffic: traffic!,
+  }
 }
 
 function pageAnswer({ records }: Page, next: string): HttpAnswer {

@@ -1,3 +1,4 @@
+import type { UserTraffic } from '../../base/user-traffic.ts'
 import { BadAnswerError, KafkaError, throwOnError } from '../../client/client-error.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import {
@@ -11,6 +12,7 @@ import { decodeFetched, usesZstd } from '../../client/fetched-records.ts'
 import { partitionKey } from '../../client/position.ts'
 import type { ConsumedRecord } from '../../client/record.ts'
 import { loadCompression } from '../../protocol/compression.ts'
+import { quotaBytesOf } from './record-quotas.ts'
 
 /** The offset to go on with in each partition that is read, by index. */
 export type Positions = ReadonlyMap<number, number>
@@ -28,9 +30,14 @@ export interface PageLimits {
   readonly waitMs: number
   /** Fires when nobody wants the page any more. */
   readonly aborted: AbortSignal
+  readonly traffic: UserTraffic
 }
 
 const PAGE_BYTES_MAX = 1024 * 1024
+/** The bytes that all concurrent reads of one user fetch. Each read still gets at least one batch. */
+const USER_BYTES_MAX = 4 * PAGE_BYTES_MAX
+/** Starting a read may open a connection, which costs about as much as decoding this many bytes. */
+const START_BYTES = 64 * 1024
 const ANSWER_GRACE_MS = 10_000
 /** With several leaders the first record comes from one of them, while the others are asked for as long as this. */
 const WAIT_OF_SEVERAL_MS = 250
@@ -51,14 +58,18 @@ export class RecordReader {
   async read(topic: string, positions: Positions, limits: PageLimits): Promise<Page> {
     const { environment } = this.#cluster
     const deadlineMs = environment.monotonicMs() + limits.waitMs
+    const { traffic } = limits
+    await traffic.nextSlice(START_BYTES)
     const lane = this.#takeLane()
     let next = positions
     try {
       for (;;) {
         const leftMs = Math.max(0, deadlineMs - environment.monotonicMs())
-        const ask = () => this.#fetch(topic, next, leftMs, lane, limits.aborted)
+        const ask = () => this.#fetch(topic, next, leftMs, lane, limits)
         const fetched = await this.#cluster.retrying({ topics: [topic] }, ask)
+        await traffic.nextSlice(fetched.reduce((sum, { bytes }) => sum + bytes.length, 0))
         const page = await pageOf(fetched, next, limits.recordsMax)
+        traffic.chargeBytes('consume', quotaBytesOf(page.records))
         if (page.records.length > 0 || leftMs === 0 || limits.aborted.aborted) return page
         next = page.next
       }
@@ -80,9 +91,9 @@ export class RecordReader {
     positions: Positions,
     waitMs: number,
     lane: number,
-    aborted: AbortSignal,
+    limits: PageLimits,
   ): Promise<readonly FetchOutcome[]> {
-    if (aborted.aborted) return []
+    if (limits.aborted.aborted) return []
     const { id } = await this.#cluster.topic(topic)
     const byNode = new Map<number, FetchEntry[]>()
     for (const [partition, offset] of positions) {
@@ -91,7 +102,7 @@ export class RecordReader {
       byNode.set(nodeId, [...(byNode.get(nodeId) ?? []), entry])
     }
     const maxWaitMs = byNode.size > 1 ? Math.min(waitMs, WAIT_OF_SEVERAL_MS) : waitMs
-    const asked = [...byNode].map(([nodeId, entries]) => this.#ask(nodeId, entries, maxWaitMs, lane, aborted))
+    const asked = [...byNode].map(([nodeId, entries]) => this.#ask(nodeId, entries, maxWaitMs, lane, limits))
     return (await Promise.all(asked)).flat()
   }
 
@@ -100,13 +111,14 @@ export class RecordReader {
     entries: readonly FetchEntry[],
     maxWaitMs: number,
     lane: number,
-    aborted: AbortSignal,
+    { aborted, traffic }: PageLimits,
   ): Promise<readonly FetchOutcome[]> {
     const connection = await this.#cluster.connection(nodeId, `fetch:${lane}`)
     if (aborted.aborted) return []
     const end = (): void => connection.close()
     aborted.addEventListener('abort', end, { once: true })
-    const limits = { maxWaitMs, minBytes: 1, maxBytes: PAGE_BYTES_MAX, partitionBytesMax: PAGE_BYTES_MAX }
+    const maxBytes = Math.min(PAGE_BYTES_MAX, Math.ceil(USER_BYTES_MAX / Math.max(1, traffic.waitingCount)))
+    const limits = { maxWaitMs, minBytes: 1, maxBytes, partitionBytesMax: maxBytes }
     try {
       const answer = await connection.request(
         'Fetch',

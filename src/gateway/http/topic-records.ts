@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { GATEWAY_CLIENT_ID } from '../../base/user-traffic.ts'
 import type { Address } from '../../client/address.ts'
 import { isKafkaError, type KafkaError, RefusedError } from '../../client/client-error.ts'
 import { Cluster } from '../../client/cluster.ts'
@@ -156,7 +157,7 @@ export class TopicRecords {
 }
 
 async function openClient(own: OwnBroker, environment: Environment): Promise<Client> {
-  const options = { bootstrap: [own], own, environment, clientId: 'http', retry: RETRY }
+  const options = { bootstrap: [own], own, environment, clientId: GATEWAY_CLIENT_ID, retry: RETRY }
   const cluster = await Cluster.open({ ...options, ...own.access })
   const producer = new Producer(cluster, {
     idempotent: true,

@@ -3,17 +3,19 @@ import type { Principal } from '../../base/access.ts'
 import { AssertionError } from '../../base/assert.ts'
 import type { ByteAccount } from '../../base/byte-account.ts'
 import { type DirectReader, readDirectly } from '../../base/direct-read.ts'
+import type { Environment } from '../../base/environment.ts'
 import type { LogThrottle } from '../../base/log-throttle.ts'
 import { faultFields } from '../../base/logger.ts'
 import { plainHost } from '../../base/plain-host.ts'
 import { type RespValue, respError } from '../../base/resp-command.ts'
 import type { Entry } from '../../base/rights.ts'
+import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
+import { UNIT_BYTES } from '../admission/fair-queue.ts'
 import { type CommandReader, FAULT, MORE } from './command-reader.ts'
 import { type Protocol, replyOf } from './reply.ts'
 import { RespLogin } from './resp-login.ts'
 import type { RespClient, ServedCommands } from './served-commands.ts'
 import { controlsTransaction, RespTransaction } from './transaction.ts'
-import type { TurnShare } from './turn-share.ts'
 import { UnreadInput } from './unread-input.ts'
 
 /** The commands of one client that are not answered; what follows is not read. */
@@ -27,24 +29,27 @@ const LOGIN_MS_MAX = 10_000
 /** The time that a client has to close a connection that was ended here. */
 const LINGER_MS_MAX = 5_000
 
-const OVERLOADED = respError('BUSY the broker has too many Redis commands in progress; try again')
+const COMMANDS_LIMIT_NAME = 'Redis commands in progress'
+const OVERLOADED = respError(`BUSY too many ${COMMANDS_LIMIT_NAME}; try again`)
 const FAILED = respError('ERR internal error while running the command; see the broker log for details')
 
 /** The parts that the connections of one listener share. */
 export interface RespSetting {
   readonly commands: ServedCommands
   readonly reader: CommandReader
-  readonly turn: TurnShare
+  readonly environment: Environment
   /** The memory that every read goes to. What is to stay is copied before the next. */
   readonly scratch: Buffer
-  /** The bytes that are kept of commands that could not be handled when they came. */
-  readonly input: ByteAccount
   readonly log: LogThrottle
   readonly idleMsMax: number
-  readonly underWayMax: number
-  /** Commands of all clients that are not answered. */
-  underWay: number
   readonly entry: Entry
+}
+
+interface NewClient {
+  readonly id: number
+  readonly nowMs: number
+  readonly principal: Principal
+  readonly slot: ClientSlot
 }
 
 /** A command whose reply has not left; null: it is not there yet. */
@@ -52,6 +57,8 @@ interface Asked {
   /** null: the one that there is when it is answered, which a login may change. */
   readonly protocol: Protocol | null
   reply: string | null
+  /** The account in which it is counted until it has a reply. */
+  readonly waiting?: ByteAccount
 }
 
 /**
@@ -68,6 +75,7 @@ export class RespConnection implements RespClient, DirectReader {
   library = ''
   libraryVersion = ''
   readonly #socket: Socket
+  readonly #slot: ClientSlot
   readonly #setting: RespSetting
   readonly #onClosed: (connection: RespConnection) => void
   readonly #input: UnreadInput
@@ -77,6 +85,8 @@ export class RespConnection implements RespClient, DirectReader {
   #heldBytes = 0
   /** Replies that are to be written at the end of the turn, a character for each byte. */
   #output = ''
+  /** The bytes of unsent replies that are counted in the slot. */
+  #countedBytes = 0
   #isFlushing = false
   /** Whole commands were left for lack of room, or of time in this turn. */
   #isHeld = false
@@ -94,19 +104,21 @@ export class RespConnection implements RespClient, DirectReader {
   /** `accepted` is paused, of a server with `pauseOnConnect`. It is not to be used any more by the caller. */
   constructor(
     accepted: Socket,
-    { id, nowMs, principal }: { readonly id: number; readonly nowMs: number; readonly principal: Principal },
+    { id, nowMs, principal, slot }: NewClient,
     setting: RespSetting,
     onClosed: (connection: RespConnection) => void,
   ) {
     this.id = id
     const host = plainHost(accepted.remoteAddress)
     this.address = `${host}:${accepted.remotePort ?? 0}`
-    this.login = new RespLogin(setting.entry, host, principal)
+    this.login = new RespLogin(setting.entry, slot, principal)
     this.#activeMs = nowMs
     this.#admittedMs = nowMs
     this.#setting = setting
     this.#onClosed = onClosed
-    this.#input = new UnreadInput(setting.input)
+    this.#slot = slot
+    slot.close = () => this.destroy()
+    this.#input = new UnreadInput(slot)
     const socket = readDirectly(accepted, this) ?? accepted
     this.#socket = socket
     socket.on('data', (chunk: Buffer) => this.#contained(() => this.#take(chunk, chunk.length)))
@@ -152,8 +164,10 @@ export class RespConnection implements RespClient, DirectReader {
 
   /** Called now and then: closes a client that has been idle or has stood still for too long. */
   checkProgress(nowMs: number): void {
-    if (this.login.fault === null || this.login.isUnderWay) this.#admittedMs = nowMs
-    else if (nowMs - this.#admittedMs >= LOGIN_MS_MAX) {
+    // A first attempt may wait long for its password check. Further attempts do not extend the time.
+    const loginMsMax = this.login.isUnderWay && !this.login.hasFailed ? STALL_MS_MAX : LOGIN_MS_MAX
+    if (this.login.fault === null) this.#admittedMs = nowMs
+    else if (nowMs - this.#admittedMs >= loginMsMax) {
       this.#tell('client did not authenticate in time')
       this.destroy()
       return
@@ -180,12 +194,22 @@ export class RespConnection implements RespClient, DirectReader {
 
   #take(bytes: Buffer, count: number): void {
     if (!this.#isOpen) return
+    const { environment } = this.#setting
+    const { queue } = this.#slot.account
+    const startedMs = environment.monotonicMs()
     const { length } = this.#input
     const start = length === 0 ? this.#handleAll(bytes, 0, count) : 0
-    if (start < count && this.#isOpen && !this.#input.append(bytes, start, count))
-      this.#refuse('OOM the buffer for partially received commands is full; reconnect and try again')
+    if (start < count && this.#isOpen && !this.#input.append(bytes, start, count)) this.#outOfMemory()
     if (length > 0) this.#handleInput()
     this.#flush()
+    queue.worked(environment.monotonicMs() - startedMs)
+  }
+
+  #outOfMemory(): void {
+    this.#slot.rejected(MEMORY_LIMIT_NAME)
+    this.#refuse(
+      `OOM too many commands and replies are buffered (${MEMORY_LIMIT_NAME}); reconnect and try again`,
+    )
   }
 
   #handleInput(): void {
@@ -206,7 +230,7 @@ export class RespConnection implements RespClient, DirectReader {
     let position = start
     this.#isHeld = false
     while (position < end && this.#isOpen) {
-      if (!this.#mayProceed || !this.#setting.turn.take()) {
+      if (!this.#mayProceed || !this.#slot.account.queue.take()) {
         this.#isHeld = true
         return position
       }
@@ -216,6 +240,7 @@ export class RespConnection implements RespClient, DirectReader {
         this.#refuse(reader.fault)
         return end
       }
+      this.#slot.account.queue.spend(Math.floor((next - position) / UNIT_BYTES))
       position = next
       if (reader.wordCount > 0) this.#handle()
     }
@@ -229,9 +254,10 @@ export class RespConnection implements RespClient, DirectReader {
       this.#answer(reply)
       return
     }
-    const asked: Asked = { protocol: this.login.isUnderWay ? null : this.protocol, reply: null }
+    const { waiting } = this.#slot.account
+    const asked: Asked = { protocol: this.login.isUnderWay ? null : this.protocol, reply: null, waiting }
     this.#asked.push(asked)
-    this.#setting.underWay++
+    waiting.add(1)
     reply.then(
       (value) => this.#contained(() => this.#answered(asked, value)),
       (error: unknown) => this.#contained(() => this.#answered(asked, this.#failed(error))),
@@ -239,7 +265,7 @@ export class RespConnection implements RespClient, DirectReader {
   }
 
   #ask(): RespValue | Promise<RespValue> {
-    const { commands, reader, underWay, underWayMax } = this.#setting
+    const { commands, reader } = this.#setting
     const notQueued = this.transaction.reject(reader.name)
     if (notQueued !== null) return notQueued
     const command = commands.find(reader.name, reader.count)
@@ -247,7 +273,10 @@ export class RespConnection implements RespClient, DirectReader {
     const { isForEverybody, needs } = command
     const fault = isForEverybody === true ? null : this.login.fault
     if (fault !== null) return fault
-    if (underWay >= underWayMax && !controlsTransaction(reader.name)) return OVERLOADED
+    if (!this.#slot.account.waiting.fits(1) && !controlsTransaction(reader.name)) {
+      this.#slot.rejected(COMMANDS_LIMIT_NAME)
+      return OVERLOADED
+    }
     try {
       const refusal = needs === 'nothing' ? null : this.login.refusalOf(() => needs(reader))
       return refusal ?? command.handle(reader, this)
@@ -259,7 +288,7 @@ export class RespConnection implements RespClient, DirectReader {
   /** Answers behind all that was asked. */
   #answer(value: RespValue): void {
     const reply = replyOf(value, this.protocol)
-    this.#setting.turn.takeReply(reply.length)
+    this.#slot.account.queue.spend(Math.floor(reply.length / UNIT_BYTES))
     if (this.#asked.length === 0) this.#output += reply
     else {
       this.#asked.push({ protocol: this.protocol, reply })
@@ -268,7 +297,7 @@ export class RespConnection implements RespClient, DirectReader {
   }
 
   #answered(asked: Asked, value: RespValue): void {
-    this.#setting.underWay--
+    asked.waiting?.add(-1)
     if (this.#isClosed) return
     asked.reply = replyOf(value, asked.protocol ?? this.protocol)
     this.#heldBytes += asked.reply.length
@@ -335,6 +364,15 @@ export class RespConnection implements RespClient, DirectReader {
       this.#socket.write(this.#output, 'latin1')
       this.#output = ''
     }
+    // The socket emits 'drain', which ends the counting, only above its high-water mark.
+    const unsentBytes = this.#socket.writableNeedDrain ? this.#socket.writableLength : 0
+    const moreBytes = unsentBytes + this.#heldBytes - this.#countedBytes
+    if (!this.#slot.fits(moreBytes)) {
+      this.#slot.evict(MEMORY_LIMIT_NAME)
+      return
+    }
+    this.#slot.add(moreBytes)
+    this.#countedBytes += moreBytes
     if (this.#isHeld && this.#isOpen && this.#mayProceed) this.#goOnLater()
     if (!this.#isOpen && !this.#isEnded && this.#asked.length === 0) {
       this.#isEnded = true
@@ -349,7 +387,7 @@ export class RespConnection implements RespClient, DirectReader {
   #goOnLater(): void {
     if (this.#isGoingOn) return
     this.#isGoingOn = true
-    this.#setting.turn.wait(() => {
+    this.#slot.account.queue.submit(0, () => {
       this.#isGoingOn = false
       this.#contained(() => {
         this.#handleInput()

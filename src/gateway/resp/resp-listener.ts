@@ -1,33 +1,30 @@
-import { createServer, type Server } from 'node:net'
+import { createServer, type Server, type Socket } from 'node:net'
 import { ANONYMOUS } from '../../base/access.ts'
-import { ByteAccount } from '../../base/byte-account.ts'
-import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import type { EncryptedClient, Encryption } from '../../base/encryption.ts'
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Timer } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
-import type { Logger } from '../../base/logger.ts'
+import { plainHost } from '../../base/plain-host.ts'
 import type { RespCommand } from '../../base/resp-command.ts'
 import type { Entry } from '../../base/rights.ts'
+import { LISTEN_BACKLOG } from '../admission/admission.ts'
+import type { ClientSlot } from '../admission/client-slot.ts'
+import { Endpoint, type EndpointOptions } from '../admission/endpoint.ts'
 import { CLIENT_COMMANDS, serverInfo } from './client-commands.ts'
 import { commandCommand } from './command-command.ts'
 import { CommandReader } from './command-reader.ts'
 import { RespConnection, type RespSetting } from './resp-connection.ts'
 import { type ServedCommand, ServedCommands } from './served-commands.ts'
 import { TRANSACTION_COMMANDS } from './transaction.ts'
-import { TurnShare } from './turn-share.ts'
 
-interface RespListenerOptions {
+interface RespListenerOptions extends EndpointOptions {
   readonly host: string
   /** 0: one that is free. */
   readonly port: number
   /** The commands of systems. */
   readonly commands: readonly RespCommand[]
-  readonly environment: Environment
-  readonly logger: Logger
-  /** A connection takes one of the others' share. No limit if there is none. */
-  readonly descriptors?: DescriptorBudget | undefined
+  /** The maximum number of authenticated connections. */
   readonly connectionsMax?: number
-  /** Commands of all clients that are not answered. */
+  /** The maximum number of commands that await their result. One user can have half of them. */
   readonly underWayMax?: number
   readonly entry: Entry
   /** TLS, which is closed with the listener; null or none: what clients say is not encrypted. */
@@ -39,7 +36,6 @@ const CONNECTIONS_MAX = 10_000
 const UNDER_WAY_MAX = 100_000
 /** Small, so that the commands of one read are over soon. */
 const READ_BYTES = 16 * 1024
-const INPUT_BYTES_MAX = 64 * 1024 * 1024
 const SWEEP_MS = 5_000
 /** Pools keep connections that they seldom use. Who has gone without a word is found by the kernel's probes. */
 const IDLE_MS_MAX = 3_600_000
@@ -51,6 +47,7 @@ export class RespListener {
   readonly #server: Server
   readonly #connections = new Set<RespConnection>()
   readonly #setting: RespSetting
+  readonly #endpoint: Endpoint
   readonly #startMs: number
   #lastId = 0
   #sweepTimer: Timer | null = null
@@ -66,17 +63,21 @@ export class RespListener {
       this.#infoCommand(),
       commandCommand(() => this.#setting.commands),
     ]
+    const { connectionsMax = CONNECTIONS_MAX, underWayMax = UNDER_WAY_MAX } = options
+    this.#endpoint = new Endpoint('redis', options, {
+      connectionsLimit: 'resp.max.connections',
+      connectionsMax,
+      waitingMax: underWayMax,
+      waitingPerUserMax: Math.ceil(underWayMax / 2),
+    })
     const afterTurn = (callback: () => void) => environment.afterTurn(callback)
     this.#setting = {
       commands: new ServedCommands([...commands, ...own]),
       reader: new CommandReader(afterTurn),
-      turn: new TurnShare(afterTurn),
       scratch: Buffer.allocUnsafeSlow(READ_BYTES),
-      input: new ByteAccount(INPUT_BYTES_MAX),
       log: new LogThrottle(logger, environment),
       idleMsMax: IDLE_MS_MAX,
-      underWayMax: options.underWayMax ?? UNDER_WAY_MAX,
-      underWay: 0,
+      environment,
       entry: options.entry,
     }
     this.#server = createServer({
@@ -86,10 +87,7 @@ export class RespListener {
       keepAliveInitialDelay: KEEPALIVE_MS,
       pauseOnConnect: true,
     })
-    this.#server.on('connection', (socket) => {
-      if (!options.encryption) this.#accept({ socket, user: null })
-      else options.encryption.welcome(socket, (client) => client !== null && this.#accept(client))
-    })
+    this.#server.on('connection', (socket) => this.#accept(socket))
   }
 
   /** Resolves when clients can connect; rejects with the system's error (EADDRINUSE and the like). */
@@ -99,7 +97,7 @@ export class RespListener {
     const server = listener.#server
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject)
-      server.listen({ host, port }, () => {
+      server.listen({ host, port, backlog: LISTEN_BACKLOG }, () => {
         server.off('error', reject)
         resolve()
       })
@@ -135,22 +133,29 @@ export class RespListener {
     await closed
   }
 
-  #accept({ socket, user }: EncryptedClient): void {
-    const { connectionsMax = CONNECTIONS_MAX, descriptors, environment } = this.#options
-    const isFull = this.#connections.size >= connectionsMax
-    if (isFull || descriptors?.take('other') === false) {
-      this.#setting.log.log('warn', 'rejected a Redis connection', {
-        reason: isFull ? 'too many connections' : 'open file limit reached',
-      })
-      socket.on('error', () => {})
-      socket.end('-ERR max number of clients reached\r\n', () => socket.destroy())
+  #accept(socket: Socket): void {
+    const { encryption } = this.#options
+    const slot = this.#endpoint.accept(plainHost(socket.remoteAddress), () => socket.destroy())
+    if (slot === null && encryption) socket.destroy()
+    else if (slot === null) reject(socket)
+    else if (!encryption) this.#connect({ socket, user: null }, slot)
+    else
+      encryption.welcome(socket, (client) => (client === null ? slot.release() : this.#connect(client, slot)))
+  }
+
+  #connect({ socket, user }: EncryptedClient, slot: ClientSlot): void {
+    const { entry, environment } = this.#options
+    const name = user ?? (entry.authenticator === null ? ANONYMOUS.name : null)
+    if (name !== null && this.#endpoint.logIn(slot, name) !== null) {
+      socket.once('close', () => slot.release())
+      reject(socket)
       return
     }
     const principal = user === null ? ANONYMOUS : { name: user, scope: null }
-    const client = { id: ++this.#lastId, nowMs: environment.monotonicMs(), principal }
+    const client = { id: ++this.#lastId, nowMs: environment.monotonicMs(), principal, slot }
     const connection = new RespConnection(socket, client, this.#setting, (gone) => {
       this.#connections.delete(gone)
-      descriptors?.release('other')
+      slot.release()
       if (this.#connections.size === 0) this.#whenEmpty()
     })
     this.#connections.add(connection)
@@ -176,4 +181,10 @@ export class RespListener {
       },
     }
   }
+}
+
+/** Clients recognize this error by its text. */
+function reject(socket: Socket): void {
+  socket.on('error', () => {})
+  socket.end('-ERR max number of clients reached\r\n', () => socket.destroy())
 }

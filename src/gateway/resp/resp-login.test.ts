@@ -3,6 +3,7 @@ import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { entryOf } from '../../../test/support/known-users.ts'
+import { until } from '../../../test/support/turns.ts'
 import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import type { RespCommand } from '../../base/resp-command.ts'
@@ -83,6 +84,22 @@ it('a client that does not say who it is has 10 s for it', async () => {
   expect(String((await once(ann, 'data'))[0])).toContain('web')
   ann.destroy()
   await hurried.close(0)
+})
+
+it('repeating a wrong password does not extend the time to log in', async () => {
+  const environment = new ManualEnvironment()
+  let attempts = 0
+  const byToken = async () => (++attempts === 1 ? null : new Promise<null>(() => {}))
+  const { authenticator, authorizer } = entryOf(new Set())
+  const entry = { authenticator: { ...authenticator!, byToken }, authorizer }
+  const around = { host: '127.0.0.1', port: 0, commands: [get], logger: silentLogger }
+  const own = await RespListener.open({ ...around, environment, entry })
+  const socket = connect(own.port, '127.0.0.1').resume()
+  socket.write('AUTH wrong\r\nAUTH wrong\r\n')
+  await until(() => attempts === 2)
+  environment.advance(10_000)
+  await once(socket, 'close')
+  await own.close(0)
 })
 
 it('a client has to say anew who it is when its key has ended', async () => {

@@ -9,6 +9,7 @@ import {
   type Right,
   rightsOf,
 } from '../../base/rights.ts'
+import type { ClientSlot } from '../admission/client-slot.ts'
 
 /** Clients know these cases by their first words, and some by the whole text. */
 const NOT_LOGGED_IN = respError('NOAUTH Authentication required.')
@@ -22,14 +23,19 @@ const NO_PASSWORD = respError(
 export class RespLogin implements Caller {
   readonly clientHost: string
   readonly #entry: Entry
+  readonly #slot: ClientSlot
   /** The user of its certificate, or nobody. */
   readonly #first: Principal
   #principal: Principal
   #may: May
   /** It is being looked at who the client is: what it sends behind that waits. */
   isUnderWay = false
+  /** Whether the last login failed. */
+  hasFailed = false
 
-  constructor(entry: Entry, clientHost: string, first: Principal = ANONYMOUS) {
+  constructor(entry: Entry, slot: ClientSlot, first: Principal = ANONYMOUS) {
+    const clientHost = slot.host
+    this.#slot = slot
     this.clientHost = clientHost
     this.#entry = entry
     this.#first = first
@@ -68,7 +74,10 @@ export class RespLogin implements Caller {
         name === null
           ? await authenticator.byToken(secret, this.clientHost)
           : await authenticator.byPassword(name, secret, this.clientHost)
+      this.hasFailed = principal === null
       if (principal === null) return WRONG
+      const limit = this.#slot.endpoint.logIn(this.#slot, principal.name)
+      if (limit !== null) return respError(`ERR max number of clients reached (${limit})`)
       this.#become(principal)
       return null
     } finally {

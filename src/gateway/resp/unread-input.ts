@@ -4,11 +4,11 @@ const CAPACITY_MIN = 256
 
 /** The bytes of one client that could not be dealt with when they came: the beginning of a command, or commands that wait for their turn. */
 export class UnreadInput {
-  readonly #account: ByteAccount
+  readonly #account: Pick<ByteAccount, 'fits' | 'add'>
   #bytes: Buffer | null = null
   #length = 0
 
-  constructor(account: ByteAccount) {
+  constructor(account: Pick<ByteAccount, 'fits' | 'add'>) {
     this.#account = account
   }
 

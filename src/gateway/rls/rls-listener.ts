@@ -3,37 +3,47 @@ import {
   type handleUnaryCall,
   Server,
   ServerCredentials,
+  ServerInterceptingCall,
+  type ServerInterceptingCallInterface,
   type ServerUnaryCall,
   type ServiceError,
   status,
 } from '@grpc/grpc-js'
-import { ANONYMOUS, type Principal } from '../../base/access.ts'
+import { ANONYMOUS, type Caller, type Principal } from '../../base/access.ts'
 import { AssertionError } from '../../base/assert.ts'
 import { userOf } from '../../base/authorization-header.ts'
-import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
-import type { Encryption } from '../../base/encryption.ts'
-import type { Environment } from '../../base/environment.ts'
+import type { EncryptedClient, Encryption } from '../../base/encryption.ts'
 import type { GrpcMethod } from '../../base/grpc-method.ts'
-import { faultFields, type Logger } from '../../base/logger.ts'
+import { faultFields } from '../../base/logger.ts'
 import { plainHost } from '../../base/plain-host.ts'
 import { type Entry, lackingOf, lackText, MAY_ALL, rightsOf } from '../../base/rights.ts'
+import { LISTEN_BACKLOG } from '../admission/admission.ts'
+import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
+import { Endpoint, type EndpointOptions } from '../admission/endpoint.ts'
+import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
 
-interface RlsListenerOptions {
+interface RlsListenerOptions extends EndpointOptions {
   readonly host: string
   /** 0: one that is free. */
   readonly port: number
   readonly methods: readonly GrpcMethod[]
-  readonly environment: Environment
-  readonly logger: Logger
-  /** A connection takes one of the others' share. No limit if there is none. */
-  readonly descriptors?: DescriptorBudget | undefined
+  /** The maximum number of authenticated connections. */
+  readonly connectionsMax?: number
   readonly entry: Entry
   /** TLS, which is closed with the listener; null or none: what clients say is not encrypted. */
   readonly encryption?: Encryption | null
 }
 
+interface Connection {
+  readonly slot: ClientSlot
+  /** The user that the client's certificate names. */
+  readonly certified: Principal | undefined
+}
+
 /** Each worker thread of an Envoy has a connection of its own. */
-const CONNECTIONS_MAX = 1_000
+const CONNECTIONS_MAX = 10_000
+/** An estimate of the objects that Node and grpc-js create for a call. */
+const CALL_BYTES = 8 * 1024
 /** The calls of a connection that are under way; more wait at the client. */
 const CALLS_MAX = 1_000
 /** Envoy takes heads of 60 KiB, whose headers may be in several descriptors, and lets pass whatever it gets no answer for. */
@@ -51,11 +61,13 @@ export class RlsListener {
     'grpc.max_concurrent_streams': CALLS_MAX,
     'grpc.keepalive_time_ms': KEEPALIVE_MS,
     'grpc.enable_channelz': 0,
+    interceptors: [(_method, call) => this.#metered(call)],
   })
   readonly #server: SocketServer
   readonly #sockets = new Set<Socket>()
-  /** The users whom certificates name, by the address and port of their connections. */
-  readonly #users = new Map<string, Principal>()
+  readonly #endpoint: Endpoint
+  /** By the address and port of the client. */
+  readonly #connections = new Map<string, Connection>()
 
   private constructor(options: RlsListenerOptions) {
     this.#options = options
@@ -63,17 +75,19 @@ export class RlsListener {
     for (const method of options.methods)
       this.#grpc.register(method.path, this.#handlerOf(method), bytes, bytes, 'unary')
     const connections = this.#grpc.createConnectionInjector(ServerCredentials.createInsecure())
-    this.#server = createServer({ noDelay: true }, (socket) => {
-      if (!this.#admit(socket)) return
-      if (!options.encryption) connections.injectConnection(socket)
-      else
-        options.encryption.welcome(socket, (client) => {
-          if (client === null) return
-          if (client.user !== null) this.#know(client.socket, client.user)
-          connections.injectConnection(client.socket)
-        })
+    this.#endpoint = new Endpoint('grpc', options, {
+      connectionsLimit: 'rls.max.connections',
+      connectionsMax: options.connectionsMax ?? CONNECTIONS_MAX,
     })
-    this.#server.maxConnections = CONNECTIONS_MAX
+    this.#server = createServer({ noDelay: true }, (accepted) => {
+      const slot = this.#accept(accepted)
+      if (slot === null) return
+      const connect = (client: EncryptedClient | null): void => {
+        if (client !== null && this.#connect(client, slot)) connections.injectConnection(client.socket)
+      }
+      if (options.encryption) options.encryption.welcome(accepted, connect)
+      else connect({ socket: accepted, user: null })
+    })
   }
 
   /** Resolves when clients can connect; rejects with the system's error (EADDRINUSE and the like). */
@@ -83,7 +97,7 @@ export class RlsListener {
     const server = listener.#server
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject)
-      server.listen({ host, port }, () => {
+      server.listen({ host, port, backlog: LISTEN_BACKLOG }, () => {
         server.off('error', reject)
         resolve()
       })
@@ -113,25 +127,67 @@ export class RlsListener {
     deadline.cancel()
   }
 
-  /** Counts a connection; one for which there is no descriptor is closed. */
-  #admit(socket: Socket): boolean {
-    const { descriptors } = this.#options
-    if (descriptors?.take('other') === false) {
+  #accept(socket: Socket): ClientSlot | null {
+    const slot = this.#endpoint.accept(plainHost(socket.remoteAddress), () => socket.destroy())
+    if (slot === null) {
       socket.destroy()
-      return false
+      return null
     }
     this.#sockets.add(socket)
     socket.once('close', () => {
       this.#sockets.delete(socket)
-      descriptors?.release('other')
+      slot.release()
+    })
+    return slot
+  }
+
+  /** Returns false if the connection was closed because of a limit. */
+  #connect({ socket, user }: EncryptedClient, slot: ClientSlot): boolean {
+    const name = user ?? (this.#options.entry.authenticator === null ? ANONYMOUS.name : null)
+    if (name !== null && this.#endpoint.logIn(slot, name) !== null) {
+      socket.destroy()
+      return false
+    }
+    const peer = `${socket.remoteAddress}:${socket.remotePort}`
+    const connection = { slot, certified: user === null ? undefined : { name: user, scope: null } }
+    this.#connections.set(peer, connection)
+    socket.once('close', () => {
+      if (this.#connections.get(peer) === connection) this.#connections.delete(peer)
     })
     return true
   }
 
-  #know(socket: Socket, user: string): void {
-    const peer = `${socket.remoteAddress}:${socket.remotePort}`
-    this.#users.set(peer, { name: user, scope: null })
-    socket.once('close', () => this.#users.delete(peer))
+  /** Counts the memory of a call until its message has arrived, from when on `#answer` counts it. */
+  #metered(call: ServerInterceptingCallInterface): ServerInterceptingCall {
+    const slot = this.#connections.get(call.getPeer())?.slot
+    let heldBytes = 0
+    const release = (): void => {
+      slot?.add(-heldBytes)
+      heldBytes = 0
+    }
+    const hold = (bytes: number): boolean => {
+      const fits = slot?.reserve(bytes) === true
+      if (fits) heldBytes += bytes
+      else call.sendStatus(exhausted(MEMORY_LIMIT_NAME))
+      return fits
+    }
+    return new ServerInterceptingCall(call, {
+      start: (begin) =>
+        begin({
+          onReceiveMetadata: (metadata, next) => {
+            // HTTP/2 cannot delay new streams, and rejecting them one by one would take time from other users.
+            if (!hold(CALL_BYTES)) return this.#options.environment.afterTurn(() => slot?.close())
+            // The size of a message that arrives slowly is not known, so the maximum is counted for it.
+            slot!.account.queue.submit(1, () => heldBytes > 0 && hold(REQUEST_BYTES_MAX))
+            next(metadata)
+          },
+          onReceiveHalfClose: (next) => {
+            release()
+            next()
+          },
+          onCancel: release,
+        }),
+    })
   }
 
   #handlerOf(method: GrpcMethod): handleUnaryCall<Buffer, Buffer> {
@@ -162,12 +218,36 @@ export class RlsListener {
     method: GrpcMethod,
     call: ServerUnaryCall<Buffer, Buffer>,
   ): Promise<Buffer | Partial<ServiceError>> {
+    const connection = this.#connections.get(call.getPeer())
+    if (connection === undefined) return { code: status.UNAVAILABLE, details: 'the connection was closed' }
+    const { slot } = connection
+    const bytes = CALL_BYTES + call.request.length
+    if (!slot.reserve(bytes)) return exhausted(MEMORY_LIMIT_NAME)
+    try {
+      const { account } = slot
+      const workBytes = REQUEST_UNITS * UNIT_BYTES + call.request.length
+      await account.nextSlice(workBytes)
+      if (call.cancelled) return { code: status.CANCELLED }
+      const principal = await this.#principalOf(call, connection)
+      if (principal === null) return { code: status.UNAUTHENTICATED, details: WHO }
+      const limit = this.#endpoint.logIn(slot, principal.name)
+      if (limit !== null) {
+        this.#options.environment.afterTurn(slot.close)
+        return exhausted(limit)
+      }
+      if (slot.account !== account) await slot.account.nextSlice(workBytes)
+      return await this.#invoke(method, call, { principal, clientHost: slot.host })
+    } finally {
+      slot.add(-bytes)
+    }
+  }
+
+  async #invoke(
+    method: GrpcMethod,
+    call: ServerUnaryCall<Buffer, Buffer>,
+    caller: Caller,
+  ): Promise<Buffer | Partial<ServiceError>> {
     const { authorizer } = this.#options.entry
-    const peer = call.getPeer()
-    const clientHost = plainHost(peer.slice(0, peer.lastIndexOf(':')))
-    const principal = await this.#principalOf(call, clientHost)
-    if (principal === null) return { code: status.UNAUTHENTICATED, details: WHO }
-    const caller = { principal, clientHost }
     const may = rightsOf(authorizer, caller)
     const lacking = may === MAY_ALL ? null : lackingOf(may, method.needs(call.request))
     if (lacking !== null) return { code: status.PERMISSION_DENIED, details: lackText(caller, lacking) }
@@ -176,13 +256,22 @@ export class RlsListener {
   }
 
   /** The user that a call, or the certificate of its connection, shows; null: it has to show one. */
-  async #principalOf(call: ServerUnaryCall<Buffer, Buffer>, clientHost: string): Promise<Principal | null> {
+  async #principalOf(
+    call: ServerUnaryCall<Buffer, Buffer>,
+    { slot, certified: known }: Connection,
+  ): Promise<Principal | null> {
     const { authenticator } = this.#options.entry
-    const known = this.#users.get(call.getPeer())
     if (authenticator === null) return known ?? ANONYMOUS
     const [header] = call.metadata.get('authorization')
-    const user = await userOf(header?.toString(), authenticator, clientHost)
+    const user = await userOf(header?.toString(), authenticator, slot.host)
     if (typeof user === 'object') return user
     return user === 'missing' ? (known ?? null) : null
+  }
+}
+
+function exhausted(limit: string): { readonly code: status; readonly details: string } {
+  return {
+    code: status.RESOURCE_EXHAUSTED,
+    details: `a limit was reached (${limit}): retry later, or raise it`,
   }
 }

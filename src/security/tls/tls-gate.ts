@@ -29,6 +29,8 @@ interface TlsGateOptions {
   readonly logger: Logger
   /** The protocol that is agreed on in the handshake (ALPN), where clients expect that. */
   readonly protocol?: string | undefined
+  /** The maximum number of concurrent handshakes. Default: 1,000. */
+  readonly handshakesMax?: number | undefined
 }
 
 /** A client in its handshake. */
@@ -125,7 +127,7 @@ export class TlsGate implements MutualEncryption {
   }
 
   welcome(accepted: Socket, done: (client: EncryptedClient | null) => void): void {
-    if (this.#arriving.size >= ARRIVING_MAX) this.#giveUpOldest()
+    if (this.#arriving.size >= (this.#options.handshakesMax ?? ARRIVING_MAX)) this.#giveUpOldest()
     const address = addressOf(accepted)
     const finish = (client: EncryptedClient | null): void => {
       timer.cancel()

@@ -1,7 +1,9 @@
+import { ANONYMOUS, BROKER } from '../../../base/access.ts'
 import type { Environment } from '../../../base/environment.ts'
 import type { BucketSize } from '../../../base/rate/bucket.ts'
+import { GATEWAY_CLIENT_ID, type UserQuotas } from '../../../base/user-traffic.ts'
 import type { ApiName } from '../../../protocol/api.ts'
-import type { ConnectionInfo, RequestContext } from '../handler.ts'
+import type { RequestContext } from '../handler.ts'
 import { ClusterUse, NO_OTHERS, type OtherBrokers } from './cluster-use.ts'
 import { MutationCredit } from './mutation-credit.ts'
 import { QuotaBucket, QuotaBuckets } from './quota-buckets.ts'
@@ -68,6 +70,8 @@ interface QuotaWindows {
   readonly savedMutationSeconds: number
   /** Whether Kafka's byte rates hold over all brokers together; if not said, over each by itself. */
   readonly isOfCluster?: () => boolean
+  /** There is no authorizer, so the broker's own clients may be ANONYMOUS, and any client may change quotas. */
+  readonly isUnrestricted?: boolean
 }
 
 /**
@@ -83,7 +87,7 @@ export class ClientQuotas implements RequestQuotas {
   readonly #windows: QuotaWindows
   readonly #environment: Environment
   readonly #buckets = new QuotaBuckets((size) => new QuotaBucket(size))
-  readonly #accounts = new WeakMap<ConnectionInfo, Account>()
+  readonly #accounts = new WeakMap<object, Account>()
   #changeCount = 0
 
   /** `table` may change at any time, if `changed` is called then. */
@@ -149,6 +153,31 @@ export class ClientQuotas implements RequestQuotas {
     )
   }
 
+  /** The quotas of a user of the HTTP, Redis or gRPC listener. */
+  ofUser(user: string, clientId: string): UserQuotas {
+    const windowMs = this.#windows.windowSeconds * 1000
+    const held = (name: QuotaName) => this.#heldBy(quotas, user, clientId, name)
+    const quotas: UserQuotas = {
+      chargeTime: (ms) => {
+        const time = held('request_percentage')
+        time?.bucket.charge(ms, this.#environment.monotonicMs(), windowMs)
+        return this.#owed(time)
+      },
+      chargeBytes: (direction, bytes) => {
+        for (let rate = held(`${direction}r_byte_rate`); rate !== null; rate = rate.ofCluster)
+          rate.bucket.charge(bytes, this.#environment.monotonicMs())
+      },
+      throttle: (direction) => {
+        for (let rate = held(`${direction}r_byte_rate`); rate !== null; rate = rate.ofCluster) {
+          const delayMs = rate.bucket.waitMs(0, this.#environment.monotonicMs())
+          if (delayMs > 0) return { quota: rate.name, delayMs: this.#told(rate, delayMs) }
+        }
+        return null
+      },
+    }
+    return quotas
+  }
+
   #charge(held: HeldQuota | null, cost: number, throttleMsMax = Number.POSITIVE_INFINITY): number {
     if (held === null) return 0
     const owedMs = held.bucket.charge(cost, this.#environment.monotonicMs())
@@ -169,12 +198,20 @@ export class ClientQuotas implements RequestQuotas {
   }
 
   #quotaOf({ connection, clientId }: RequestContext, name: QuotaName): HeldQuota | null {
-    const known = this.#accounts.get(connection)
-    const user = connection.principal.name
+    const { principal } = connection
+    const isGateway =
+      principal === ANONYMOUS && clientId === GATEWAY_CLIENT_ID && this.#windows.isUnrestricted
+    if (principal === BROKER || isGateway) return null
+    return this.#heldBy(connection, principal.name, clientId ?? '', name)
+  }
+
+  /** `holder` is the key under which the lookup is cached. */
+  #heldBy(holder: object, user: string, clientId: string, name: QuotaName): HeldQuota | null {
+    const known = this.#accounts.get(holder)
     const isKnown = known?.generation === this.#generation && known.user === user
-    if (isKnown && known.clientId === (clientId ?? '')) return known.quotas[name]
-    const account = this.#accountOf(user, clientId ?? '')
-    this.#accounts.set(connection, account)
+    if (isKnown && known.clientId === clientId) return known.quotas[name]
+    const account = this.#accountOf(user, clientId)
+    this.#accounts.set(holder, account)
     return account.quotas[name]
   }
 

@@ -227,3 +227,7 @@ describe('a schedule', () => {
     expect(faultOf('@daily', settings)).toEqual({ message, position: null })
   })
 })
+
+it.each(['constructor', '__proto__'])('the name of the object property %s is not a schedule', (text) => {
+  expect(parseSchedule(text, {}, zones)).toBeInstanceOf(ScheduleFault)
+})

@@ -132,7 +132,7 @@ function timetableOf(
   if (command === '@every') return everyOf(argument)
   if (command === '@at') return atOf(argument)
   if (command === '@manually') return { kind: 'manual' }
-  const named = NAMED_PATTERNS[command]
+  const named = command.startsWith('@') ? NAMED_PATTERNS[command] : undefined
   if (command.startsWith('@') && named === undefined) {
     const known = [...Object.keys(NAMED_PATTERNS), '@every 1h', '@at TIME', '@manually'].join(', ')
     return new ScheduleFault(

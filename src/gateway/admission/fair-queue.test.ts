@@ -1,0 +1,76 @@
+import { expect, test } from 'vitest'
+import { ManualEnvironment } from '../../base/environment.ts'
+import { FairQueue, REQUEST_UNITS } from './fair-queue.ts'
+
+/** An event loop whose turns and clock the test advances. */
+class Loop extends ManualEnvironment {
+  readonly scheduler = { environment: this, activeCount: 0, acceptedCount: 0 }
+  #callbacks: (() => void)[] = []
+
+  override afterTurn(callback: () => void): void {
+    this.#callbacks.push(callback)
+  }
+
+  /** Runs turns, and returns the duration of each. */
+  turns(count: number, before = () => {}): number[] {
+    return Array.from({ length: count }, () => {
+      const startMs = this.monotonicMs()
+      before()
+      for (const callback of this.#callbacks.splice(0)) callback()
+      return this.monotonicMs() - startMs
+    })
+  }
+
+  /** A user with a backlog of requests that each take `costMs`. */
+  flood(costMs: number, chargeTime = (_ms: number) => 0) {
+    const user = { queue: new FairQueue(this.scheduler, chargeTime), usedMs: 0 }
+    for (let count = 0; count < 10_000; count++)
+      user.queue.submit(REQUEST_UNITS, () => {
+        this.advance(costMs)
+        user.usedMs += costMs
+      })
+    return user
+  }
+}
+
+test("a request runs in the next turn, however long another user's backlog is", () => {
+  const loop = new Loop()
+  loop.flood(0.25)
+  expect(Math.max(...loop.turns(20))).toBeLessThan(3)
+  let hasRun = false
+  new FairQueue(loop.scheduler, () => 0).submit(REQUEST_UNITS, () => {
+    hasRun = true
+  })
+  loop.turns(1)
+  expect(hasRun).toBe(true)
+})
+
+test('users with cheap and with expensive requests get the same time', () => {
+  const loop = new Loop()
+  const [cheap, expensive] = [loop.flood(0.125), loop.flood(5)]
+  loop.turns(500)
+  expect(cheap.usedMs / expensive.usedMs).toBeCloseTo(1, 0.7)
+})
+
+test('a quota suspends the queue for the time that it returns', () => {
+  const loop = new Loop()
+  const user = loop.flood(0.25, (ms) => (ms > 0 ? 100 : 0))
+  loop.turns(10)
+  expect(user.usedMs).toBe(1)
+  expect(user.queue.take()).toBe(false)
+  loop.advance(100)
+  loop.turns(10)
+  expect(user.usedMs).toBeGreaterThan(1)
+  expect(user.usedMs).toBeLessThan(4)
+})
+
+test('turns are short while connections are being accepted', () => {
+  const loop = new Loop()
+  loop.flood(0.125)
+  expect(loop.turns(20).at(-1)).toBeGreaterThan(1.5)
+  const accept = () => {
+    loop.scheduler.acceptedCount++
+    loop.advance(0.125)
+  }
+  expect(loop.turns(3, accept).at(-1)).toBe(0.25)
+})

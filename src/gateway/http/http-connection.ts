@@ -1,0 +1,147 @@
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
+import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
+
+/** The most requests that a client may send on a connection without waiting for responses. */
+const UNANSWERED_MAX = 100
+/** An estimate of the objects that Node creates for a request and its response. */
+const REQUEST_BYTES = 2_048
+/** The part of a body that Node reads before the request is served: the high-water mark of the stream. */
+const UNREAD_BODY_BYTES = 16 * 1024
+/** llhttp stops parsing the current chunk when a callback returns this. */
+const STOP_PARSING = 2
+
+/** A request with its response, and the memory that is counted for them until the response has been sent. */
+export interface HttpExchange {
+  readonly connection: HttpConnection
+  readonly request: IncomingMessage
+  readonly response: ServerResponse
+  /** The declared size of the body, up to the maximum. 0 for a chunked body. */
+  readonly bodyBytes: number
+  heldBytes: number
+  /** False if the request did not fit into memory. Its body is being discarded. */
+  readonly isAdmitted: boolean
+}
+
+let idleSequence = 0
+
+/**
+ * One HTTP connection. Its requests are started in order, and only one of them at a time is in a user's queue, so that
+ * pipelining gains nothing over the other connections in that queue.
+ */
+export class HttpConnection {
+  readonly slot: ClientSlot
+  /** The Authorization header of the slot's user. A proxy may send the requests of several users on one connection. */
+  authorization: string | undefined
+  /** In the order of the requests. */
+  readonly unanswered: HttpExchange[] = []
+  readonly #socket: Socket
+  readonly #start: (exchange: HttpExchange) => void
+  /** The number of exchanges at the end of `unanswered` that are not in a queue yet. */
+  #unqueuedCount = 0
+  #isStarting = false
+  #idleSince = ++idleSequence
+
+  /** `start` is called in a time slice of the user. It must call `started`, now or later. */
+  constructor(socket: Socket, slot: ClientSlot, start: (exchange: HttpExchange) => void) {
+    this.#socket = socket
+    this.#start = start
+    this.slot = slot
+    slot.close = () => socket.destroy()
+    // A client that is still sending its request may never finish it.
+    slot.idleSince = () => (this.unanswered.some(({ request }) => request.complete) ? null : this.#idleSince)
+    socket.once('close', () => this.#closed())
+  }
+
+  /** Queues a request whose headers have arrived. Closes the connection if pipelined requests exceed a limit. */
+  receive(request: IncomingMessage, response: ServerResponse, bodyBytesMax: number): void {
+    const bodyBytes = Math.min(Number(request.headers['content-length'] ?? 0), bodyBytesMax)
+    const bytes = REQUEST_BYTES + headBytesOf(request) + Math.min(bodyBytes, UNREAD_BODY_BYTES)
+    const isAdmitted = this.slot.fits(bytes)
+    const { length } = this.unanswered
+    if (this.#socket.destroyed || length >= UNANSWERED_MAX || (length > 0 && !isAdmitted)) {
+      this.#abort(isAdmitted ? 'pipelined requests per connection' : MEMORY_LIMIT_NAME)
+      return
+    }
+    const exchange = { connection: this, request, response, bodyBytes, heldBytes: 0, isAdmitted }
+    if (isAdmitted) this.hold(exchange, bytes)
+    else request.resume()
+    this.unanswered.push(exchange)
+    this.#unqueuedCount++
+    response.on('close', () => this.#answered(exchange))
+    if (!this.#isStarting) this.started()
+  }
+
+  /** Reserves memory for the rest of the body, before it is read. Returns false if it does not fit. */
+  reserveBody(exchange: HttpExchange): boolean {
+    const { request, bodyBytes, isAdmitted } = exchange
+    const bytes = Math.max(0, bodyBytes - UNREAD_BODY_BYTES)
+    // Unread responses may have filled the user's share since this request arrived.
+    if (!isAdmitted || !this.slot.fits(Math.max(1, bytes))) {
+      this.slot.rejected(MEMORY_LIMIT_NAME)
+      return false
+    }
+    this.hold(exchange, bytes)
+    // An explicitly paused stream does not start to flow for a new listener.
+    if (request.headers['transfer-encoding'] !== undefined)
+      request.pause().on('data', ({ length }: Buffer | string) => {
+        if (this.slot.fits(length)) this.hold(exchange, length)
+        else this.#abort(MEMORY_LIMIT_NAME)
+      })
+    return true
+  }
+
+  /** Counts memory until the response has been sent. */
+  hold(exchange: HttpExchange, bytes: number): void {
+    if (exchange.response.destroyed) return
+    exchange.heldBytes += bytes
+    this.slot.add(bytes)
+  }
+
+  /** The current request has reached its route or was rejected. Queues the next one. */
+  started(): void {
+    this.#isStarting = this.#unqueuedCount > 0
+    if (!this.#isStarting) return
+    const exchange = this.unanswered.at(-this.#unqueuedCount--)!
+    const { account, endpoint } = this.slot
+    const { authorization = exchange.request.headers.authorization } = this
+    const sender =
+      authorization === exchange.request.headers.authorization ? account : endpoint.unauthenticated
+    sender.queue.submit(REQUEST_UNITS + (sender.user === null ? 0 : exchange.bodyBytes / UNIT_BYTES), () => {
+      if (!this.#socket.destroyed) this.#start(exchange)
+    })
+  }
+
+  #answered(exchange: HttpExchange): void {
+    const index = this.unanswered.indexOf(exchange)
+    if (index < 0) return
+    if (index >= this.unanswered.length - this.#unqueuedCount) this.#unqueuedCount--
+    this.unanswered.splice(index, 1)
+    this.slot.add(-exchange.heldBytes)
+    this.#idleSince = ++idleSequence
+  }
+
+  #abort(limit: string): void {
+    if (!this.#socket.destroyed) this.slot.rejected(limit)
+    // Node would go on to create objects for each of the thousands of requests that fit into one read.
+    const { parser } = this.#socket as { parser?: { onIncoming: unknown } | null }
+    if (parser) parser.onIncoming = () => STOP_PARSING
+    this.#socket.destroy()
+  }
+
+  #closed(): void {
+    this.#unqueuedCount = 0
+    // Node notifies only the response that was next to be sent.
+    for (const { response } of this.unanswered.splice(0)) {
+      response.destroy()
+      response.emit('close')
+    }
+  }
+}
+
+function headBytesOf({ url = '', rawHeaders }: IncomingMessage): number {
+  let bytes = url.length
+  for (const text of rawHeaders) bytes += text.length
+  return bytes
+}

@@ -1,0 +1,116 @@
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { parseArgs } from 'node:util'
+import { Child } from '../support/child.ts'
+import { builtFile } from '../support/package-root.ts'
+import { percentile } from '../support/statistics.ts'
+import { sleep } from '../support/turns.ts'
+import { checkByGrpc, openGrpc, openTls } from './endpoint-clients.ts'
+import { httpOf, type Ports, peakMemoryMib, startSecuredBroker } from './secured-broker.ts'
+
+/** Measures the latency of one user while another floods every service. No quota is set. */
+const { values } = parseArgs({
+  options: {
+    seconds: { type: 'string', default: '15' },
+    'warm-up': { type: 'string', default: '5' },
+    connections: { type: 'string', default: '20' },
+    only: { type: 'string', default: '' },
+    help: { type: 'boolean', default: false },
+  },
+})
+if (values.help) {
+  console.log(`npm run hostile:flood -- [--seconds 15] [--warm-up 5] [--connections 20] [--only TEXT]
+
+Runs 11 pipelined loads as one user, each on that many connections, and measures another user. --only selects the loads
+whose name contains the text. Fails if a request of the other user fails, or its p99 reaches 50 ms.`)
+  process.exit(0)
+}
+
+const P99_MS_MAX = 50
+const PAUSE_MS = 10
+const [FLOODER, USER] = ['flooder', 'user']
+
+/** Sends one request, and resolves to whether it succeeded. */
+type Probe = () => Promise<boolean>
+
+async function probesOf(ports: Ports): Promise<Readonly<Record<string, Probe>>> {
+  const http = (method: string, path: string, body?: unknown): Probe => {
+    const send = httpOf(ports.http, USER)
+    return async () => (await send(method, path, body))[0] < 300
+  }
+  const socket = openTls(ports.redis)
+  const redis = async (command: string): Promise<boolean> => {
+    socket.write(`${command}\r\n`)
+    return !String(await once(socket, 'data')).startsWith('-')
+  }
+  await redis(`AUTH ${USER} ${USER}`)
+  const lock = httpOf(ports.http, USER)
+  let lockCount = 0
+  const session = openGrpc(ports.grpc)
+  return {
+    'http limit check': http('POST', `/v1/limit-checks?domain=${USER}`, { name: 'api', key: 'k' }),
+    'http counter': http('POST', `/v1/counters/${USER}`, { name: 'c' }),
+    'http lock': async () =>
+      (await lock('PUT', `/v1/locks/${USER}-${++lockCount}`, { ttl_ms: 1_000 }))[0] < 300,
+    'http produce': http('POST', `/v1/topics/${USER}/records`, { value: 'v' }),
+    'http consume': http('GET', `/v1/topics/${USER}/records?limit=1`),
+    'redis counter': () => redis(`INCR ${USER}:c`),
+    'grpc limit check': () => checkByGrpc(session, USER),
+  }
+}
+
+/** The CPU time of the broker's event loop. Unlike the clock, it leaves out other processes on the machine. */
+function brokerCpuMs(): number {
+  return Number.parseInt(readFileSync(`/proc/${broker.pid}/schedstat`, 'latin1'), 10) / 1e6
+}
+
+async function measure(probe: Probe, seconds: number) {
+  const latenciesMs: number[] = []
+  const cpuMs: number[] = []
+  let errors = 0
+  for (const endMs = performance.now() + seconds * 1000; performance.now() < endMs; await sleep(PAUSE_MS)) {
+    const [startCpuMs, startMs] = [brokerCpuMs(), performance.now()]
+    if (!(await probe().catch(() => false))) errors++
+    latenciesMs.push(performance.now() - startMs)
+    cpuMs.push(brokerCpuMs() - startCpuMs)
+  }
+  const ms = (share: number, of = latenciesMs): number => Number(percentile(of, share).toFixed(1))
+  return {
+    requests: latenciesMs.length,
+    errors,
+    p50Ms: ms(0.5),
+    p99Ms: ms(0.99),
+    maxMs: ms(1),
+    p50CpuMs: ms(0.5, cpuMs),
+    p99CpuMs: ms(0.99, cpuMs),
+  }
+}
+
+async function measureAll(title: string, probes: Readonly<Record<string, Probe>>, seconds: number) {
+  const measured = Object.entries(probes).map(
+    async ([name, probe]) => [name, await measure(probe, seconds)] as const,
+  )
+  const results = Object.fromEntries(await Promise.all(measured))
+  console.log(title)
+  console.table(results)
+  return Object.values(results)
+}
+
+const broker = await startSecuredBroker([FLOODER, USER])
+try {
+  const probes = await probesOf(broker.ports)
+  await measureAll('alone', probes, 2)
+  const args = [JSON.stringify(broker.ports), FLOODER, values.connections, values.only]
+  const flooder = new Child(process.execPath, [builtFile('test/hostile/flooder-main.js'), ...args])
+  await measureAll('while the flood starts', probes, Number(values['warm-up']))
+  const results = await measureAll('during the flood', probes, Number(values.seconds))
+  const [, metrics] = await httpOf(broker.ports.http, 'admin')('GET', '/metrics')
+  flooder.process.stdin!.end()
+  console.log(`responses to the flooder: ${await flooder.nextLine()}`)
+  console.log(metrics.match(/^millrace_endpoint_(rejections|request_memory).*/gm)?.join('\n'))
+  console.log(`peak memory of the broker: ${await peakMemoryMib(broker.pid)} MiB`)
+  if (results.some(({ errors, p99Ms }) => errors > 0 || p99Ms >= P99_MS_MAX)) process.exitCode = 1
+} finally {
+  await broker.stop()
+}
+process.exit()
