@@ -125,6 +125,17 @@ describe('a receiver that is down', () => {
   })
 })
 
+it('a webhook counts as failing in the metrics until a delivery succeeds', async () => {
+  const rig = new Rig((_, count) => (count <= 2 ? FAILED : OK))
+  const failing = () => rig.led.machine.samples('millrace_webhook_failing')[0]!.value
+  rig.put('a')
+  rig.write()
+  await rig.pass(2)
+  expect(failing()).toBe(1)
+  await rig.pass(2)
+  expect(failing()).toBe(0)
+})
+
 describe('a receiver that throttles every request', () => {
   it('gets exponential backoff for all records', async () => {
     const rig = new Rig(() => ({ ...FAILED, status: 429 }))

@@ -1,4 +1,5 @@
-import { DAY, type FieldReader, type Part } from './field.ts'
+import type { FieldReader, Part } from './field.ts'
+import { DAY } from './field-kind.ts'
 
 /** The last days of months, before which a pattern can begin to count. */
 const BEFORE_LAST_MAX = 30

@@ -1,5 +1,4 @@
-import { type FieldKind, WEEKDAY } from './field.ts'
-import type { Schedule } from './schedule.ts'
+import { type FieldKind, WEEKDAY } from './field-kind.ts'
 
 /**
  * The cron syntaxes that a pattern can be written in (ADR 51). `unix` follows Vixie cron as Debian ships it, `kubernetes` follows
@@ -16,7 +15,7 @@ export interface Dialect {
   readonly fieldsText: string
   readonly weekday: FieldKind
   /** The default handling of daylight saving time. */
-  readonly dst: Schedule['dst']
+  readonly dst: 'vixie' | 'literal' | 'quartz'
   /** Matches syntax that the parser knows but this dialect lacks, in one item of a list. */
   readonly unsupported: RegExp | null
   /** Matches a day field that counts as unrestricted. If neither does, a day needs to match only one of the two. */

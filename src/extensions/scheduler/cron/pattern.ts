@@ -1,6 +1,7 @@
 import { DayRule } from './day-rule.ts'
 import type { Dialect } from './dialect.ts'
-import { FieldReader, HOUR, MINUTE, MONTH, type Part, SECOND, YEAR } from './field.ts'
+import { FieldReader, type Part } from './field.ts'
+import { HOUR, MINUTE, MONTH, SECOND, YEAR } from './field-kind.ts'
 import type { Faults } from './schedule-fault.ts'
 
 const MINUTE_S = 60
