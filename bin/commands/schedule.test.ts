@@ -184,6 +184,17 @@ describe('schedules of a broker', () => {
     ])
   })
 
+  it('are not imported if they had finished when they were exported', async () => {
+    const file = join(testDirectory(), 'finished.json')
+    const state = { next: null, paused: false }
+    const finished = { id: 'done', pattern: '@at 2020-01-01T00:00:00Z', target: { topic: 'jobs' }, state }
+    await writeFile(file, JSON.stringify(finished))
+    expect((await sayTheBroker(`import ${file}`)).notes).toEqual([
+      'skipped 1 of 1 schedules, because they had no further runs when they were exported',
+      'imported 0 schedules',
+    ])
+  })
+
   it('say what is wrong with times that are past, or are not yet', async () => {
     expect((await sayTheBroker("set once '@at 2020-01-01T00:00:00Z' --topic jobs")).notes).toEqual([
       expect.stringContaining('passed more than a minute ago'),

@@ -2,7 +2,9 @@ import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import type { MetricFamily } from '../../src/broker/metrics/metric-family.ts'
+import { scheduler } from '../../src/extensions/scheduler/system.ts'
 import { ATTEMPT_STATES } from '../../src/extensions/webhooks/attempt-record.ts'
+import { webhooks } from '../../src/extensions/webhooks/system.ts'
 import { API_TABLE } from '../../src/protocol/api.ts'
 import { ERROR_CODES } from '../../src/protocol/error-codes.ts'
 import { MemoryBroker } from '../support/memory-broker.ts'
@@ -53,7 +55,10 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
 let broker: MemoryBroker
 let families: readonly MetricFamily[]
 beforeAll(async () => {
-  broker = await MemoryBroker.start({ 'http.listener': '127.0.0.1:0' })
+  broker = await MemoryBroker.start(
+    { 'http.listener': '127.0.0.1:0' },
+    { systems: [scheduler.another(), webhooks.another()] },
+  )
   families = broker.broker.metrics!.families
 })
 afterAll(() => broker.stop())
