@@ -14,7 +14,7 @@ import { commandCommand } from './command-command.ts'
 import { CommandReader } from './command-reader.ts'
 import { RespConnection, type RespSetting } from './resp-connection.ts'
 import { type ServedCommand, ServedCommands } from './served-commands.ts'
-import { TRANSACTION_COMMANDS } from './transaction.ts'
+import { TRANSACTION_COMMANDS } from './transaction-commands.ts'
 
 interface RespListenerOptions extends EndpointOptions {
   readonly host: string

@@ -1,10 +1,8 @@
-import { RESP_OK, type RespLine, respError } from '../../base/resp-command.ts'
-import type { ServedCommand } from './served-commands.ts'
+import { type RespLine, respError } from '../../base/resp-command.ts'
 
 const NOT_QUEUED = respError(
   'ERR transactions are not supported, so the command was not run; disable MULTI/EXEC in your client',
 )
-const ABORTED = respError('EXECABORT Transaction discarded because of previous errors.')
 
 /** The commands that Redis runs immediately between MULTI and EXEC. */
 const NEVER_QUEUED: ReadonlySet<string> = new Set(['MULTI', 'EXEC', 'DISCARD', 'RESET', 'QUIT'])
@@ -28,42 +26,3 @@ export class RespTransaction {
     return NOT_QUEUED
   }
 }
-
-/** MULTI, EXEC and DISCARD. See `RespTransaction`. */
-export const TRANSACTION_COMMANDS: readonly ServedCommand[] = [
-  {
-    name: 'MULTI',
-    usage: '',
-    summary:
-      'Starts a transaction, in which every command is rejected because transactions are not supported',
-    needs: 'nothing',
-    handle(_call, { transaction }) {
-      if (transaction.state !== 'none') return respError('ERR MULTI calls can not be nested')
-      transaction.state = 'open'
-      return RESP_OK
-    },
-  },
-  {
-    name: 'EXEC',
-    usage: '',
-    summary: 'Ends a transaction, and returns EXECABORT unless it is empty',
-    needs: 'nothing',
-    handle(_call, { transaction }) {
-      const { state } = transaction
-      transaction.state = 'none'
-      if (state === 'none') return respError('ERR EXEC without MULTI')
-      return state === 'open' ? [] : ABORTED
-    },
-  },
-  {
-    name: 'DISCARD',
-    usage: '',
-    summary: 'Ends a transaction without running it',
-    needs: 'nothing',
-    handle(_call, { transaction }) {
-      if (transaction.state === 'none') return respError('ERR DISCARD without MULTI')
-      transaction.state = 'none'
-      return RESP_OK
-    },
-  },
-]

@@ -1,0 +1,43 @@
+import { RESP_OK, respError } from '../../base/resp-command.ts'
+import type { ServedCommand } from './served-commands.ts'
+
+const ABORTED = respError('EXECABORT Transaction discarded because of previous errors.')
+
+/** MULTI, EXEC and DISCARD. See `RespTransaction`. */
+export const TRANSACTION_COMMANDS: readonly ServedCommand[] = [
+  {
+    name: 'MULTI',
+    usage: '',
+    summary:
+      'Starts a transaction, in which every command is rejected because transactions are not supported',
+    needs: 'nothing',
+    handle(_call, { transaction }) {
+      if (transaction.state !== 'none') return respError('ERR MULTI calls can not be nested')
+      transaction.state = 'open'
+      return RESP_OK
+    },
+  },
+  {
+    name: 'EXEC',
+    usage: '',
+    summary: 'Ends a transaction, and returns EXECABORT unless it is empty',
+    needs: 'nothing',
+    handle(_call, { transaction }) {
+      const { state } = transaction
+      transaction.state = 'none'
+      if (state === 'none') return respError('ERR EXEC without MULTI')
+      return state === 'open' ? [] : ABORTED
+    },
+  },
+  {
+    name: 'DISCARD',
+    usage: '',
+    summary: 'Ends a transaction without running it',
+    needs: 'nothing',
+    handle(_call, { transaction }) {
+      if (transaction.state === 'none') return respError('ERR DISCARD without MULTI')
+      transaction.state = 'none'
+      return RESP_OK
+    },
+  },
+]
