@@ -5,6 +5,9 @@ import { type Contender, encryptedSettings, type Peer } from './peer.ts'
 
 const READY_MS = 120_000
 
+/** Some suites hold more state than the default budget allows. */
+export const SERVICE_MEMORY = { 'service.memory.bytes': String(8 * 1024 ** 3) }
+
 /** This broker, as it is built in dist/. */
 export function millrace(): Contender {
   return {
@@ -12,6 +15,7 @@ export function millrace(): Contender {
     async start({ dataDirectory, encrypted, ...options }) {
       const port = options.port ?? (await freePorts(1))[0]!
       const settings = {
+        ...SERVICE_MEMORY,
         ...options.settings,
         ...(encrypted !== undefined && encryptedSettings(port, encrypted)),
       }
@@ -35,6 +39,7 @@ export async function startMillraceCluster(
   const brokers: Peer[] = []
   for (const [index, port] of ports.entries()) {
     const settings = {
+      ...SERVICE_MEMORY,
       ...common,
       ...(count > 1 && { 'peer.listener': `127.0.0.1:${port}` }),
       ...(index > 0 && { 'peer.join': `127.0.0.1:${ports[0]}` }),

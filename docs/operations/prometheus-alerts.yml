@@ -192,6 +192,13 @@ groups:
         annotations:
           summary: "{{ $value }} connections on {{ $labels.instance }} are blocked waiting for request memory"
           description: "Requests arrive faster than the broker can write them. Check the disk, or raise queued.max.request.bytes."
+      - alert: MillraceServiceMemoryExhausted
+        expr: increase(millrace_service_memory_rejections_total[5m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.service }} service on {{ $labels.instance }} is rejecting new state"
+          description: "Delete unused state, or raise {{ $labels.limit }}."
       - alert: MillraceConnectionsRejected
         expr: sum by (job, instance, reason) (increase(millrace_connections_rejected_total[5m])) > 10
         labels: { severity: warning }

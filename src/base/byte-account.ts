@@ -42,3 +42,9 @@ export class ByteAccount {
     this.add(-this.#usedBytes)
   }
 }
+
+/** An upper bound for the heap that a string's characters use. V8 needs two bytes each if any character is outside Latin-1. */
+export function textBytes(text: string): number {
+  for (let index = 0; index < text.length; index++) if (text.charCodeAt(index) > 0xff) return 2 * text.length
+  return text.length
+}

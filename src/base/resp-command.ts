@@ -1,3 +1,4 @@
+import type { Principal } from './access.ts'
 import type { Right } from './rights.ts'
 
 /** A line of a RESP reply: a status such as `+OK`, an error such as `-ERR there is no such thing`, or a number beyond 2^53. */
@@ -19,6 +20,8 @@ export type RespValue =
 
 /** A command as it was sent. To be read before the handler returns: its bytes are overwritten then. */
 export interface RespCall {
+  /** The user that sent the command. */
+  readonly principal: Principal
   /** The number of arguments behind the name. */
   readonly count: number
   /** An argument, the first being 0. */

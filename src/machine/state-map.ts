@@ -1,12 +1,15 @@
 /** Stands behind the keys that there were when somebody began to go through them. */
 class End {}
 
+/** Shared by all maps that were never written to, because an empty Map takes about 200 bytes. */
+const EMPTY = new Map<never, never>()
+
 /**
  * A map of keys with whole values that can be gone through, a few at a time, while they change: what a machine keeps its
  * state in, so that `HostedMachine.checkpoint` can say it again in slices.
  */
 export class StateMap<Key extends string | number, Value> {
-  readonly #values = new Map<Key | End, Value | undefined>()
+  #values: Map<Key | End, Value | undefined> = EMPTY
   #ends = 0
 
   get size(): number {
@@ -22,6 +25,7 @@ export class StateMap<Key extends string | number, Value> {
   }
 
   set(key: Key, value: Value): void {
+    if (this.#values === EMPTY) this.#values = new Map()
     this.#values.set(key, value)
   }
 
@@ -39,6 +43,7 @@ export class StateMap<Key extends string | number, Value> {
    * are left out, so that it ends. To be gone through at leisure, and to its end or `return`.
    */
   *entriesOfNow(): Generator<[Key, Value], void, undefined> {
+    if (this.#values === EMPTY) return
     const end = new End()
     this.#values.set(end, undefined)
     this.#ends++

@@ -72,6 +72,8 @@ const SETTINGS = {
 /** Clients of the services log in, so that the runs cover authentication too. */
 const HTTP_LOGIN = 'chaos:chaos'
 const HTTP_SETTINGS = {
+  // Long runs store more responses for idempotency keys than the default budget holds.
+  'service.memory.bytes': String(4 * 1024 ** 3),
   'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,HTTP:SASL_PLAINTEXT',
   'listener.name.http.plain.sasl.jaas.config': 'x required user_chaos="chaos";',
 }

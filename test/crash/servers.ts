@@ -8,7 +8,8 @@ import { seededRandom } from '../support/seeded-random.ts'
 import type { CrashServer } from './harness.ts'
 
 /** Small, so that some kills fall into the change from one segment to the next. */
-const SETTINGS = { 'log.segment.bytes': '1048576' }
+/** Long runs store more responses for idempotency keys than the default budget holds. */
+const SETTINGS = { 'log.segment.bytes': '1048576', 'service.memory.bytes': String(4 * 1024 ** 3) }
 const ALL_CHANCE = 0.2
 
 type Settings = Readonly<Record<string, string>>

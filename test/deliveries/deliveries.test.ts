@@ -217,6 +217,27 @@ it('no more is given up than there is room for while a topic for dead letters ca
   expect(rig.times.get('a')).toHaveLength(1_000)
 })
 
+it('dead letters wait while their topic has filled its share of the outbox, and other webhooks continue', async () => {
+  const rig = new Rig(() => FAILED)
+  const { topicId } = rig.topics.logsOf('orders.dlq')[0]!.id
+  const letterCount = () =>
+    rig.effects.filter(({ target }) => target.topicId === topicId).flatMap(({ records }) => records).length
+  rig.led.saturatedTopics.add(topicId)
+  rig.topics.make('other.dlq', 1)
+  rig.put('a', { retry: { schedule_ms: [] } })
+  rig.put('b', { retry: { schedule_ms: [] }, dead_letter: 'other.dlq' })
+  rig.write(5)
+  await rig.pass(5)
+  const other = rig.topics.logsOf('other.dlq')[0]!.id
+  expect(rig.effects.filter(({ target }) => target === other).flatMap(({ records }) => records)).toHaveLength(
+    5,
+  )
+  expect(letterCount()).toBe(0)
+  rig.led.saturatedTopics.clear()
+  await rig.pass(5)
+  expect(letterCount()).toBe(5)
+})
+
 it('what comes while nothing is committed fits in one decision, however long the answers are', async () => {
   const rig = new Rig(() => ({ ...FAILED, body: '\u0001'.repeat(1_024) }))
   for (let index = 0; index < 10; index++) rig.put(`${index}`, { concurrency: 1_000 })

@@ -1,5 +1,6 @@
 import { Keyring } from '../../src/base/keyring.ts'
 import { silentLogger } from '../../src/base/logger.ts'
+import type { Uuid } from '../../src/base/uuid.ts'
 import { WebhookWorker } from '../../src/extensions/webhooks/delivery/worker.ts'
 import { WebhookMachine } from '../../src/extensions/webhooks/machine.ts'
 import type {
@@ -43,6 +44,8 @@ export class LedMachine {
   process: SimulatedProcess
   /** The refusal of all that the worker wants to note; null: it is decided. */
   refusal: Refusal | null = null
+  /** See `WorkerSurroundings.saturatedTopics`. */
+  readonly saturatedTopics = new Set<Uuid>()
   /** Nothing that is decided is committed for now. */
   isStalled = false
   /** The number of commands of the worker. */
@@ -118,6 +121,7 @@ export class LedMachine {
       this.#committed = [...this.machine.book.checkpoint()].map((event) => codec.encode(event).value!)
     const { process } = this
     this.#worker = new WebhookWorker(this.machine.book, {
+      saturatedTopics: () => this.saturatedTopics,
       submit: (command) => this.#submit(process, command),
       ...this.#topics.seenBy(process),
       sender: this.#receivers.reachedBy(process, () => process !== this.process || this.#worker === null),

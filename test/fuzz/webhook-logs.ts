@@ -122,6 +122,7 @@ async function served(machine: WebhookMachine): Promise<ReadonlyMap<string, Read
     return { ...place, timestamp: 0, key: Buffer.from('k'), value: Buffer.from(String(offset)), headers: [] }
   })
   const worker = new WebhookWorker(machine.book, {
+    saturatedTopics: () => new Set(),
     submit: async (command) => {
       const { events, replies = [] } = machine.decide(command, 1, systemNow(environment.wallMs(), SOURCE))
       for (const event of events) machine.apply(event)

@@ -1,3 +1,4 @@
+import { ANONYMOUS } from '../../src/base/access.ts'
 import type { HttpRoute } from '../../src/base/http-route.ts'
 import { protobufFields, protobufMessage } from '../../src/base/protobuf.ts'
 import type { RespCommand } from '../../src/base/resp-command.ts'
@@ -38,6 +39,7 @@ export async function posted<Body>(
 /** Calls a Redis command that replies in the format of CL.THROTTLE. */
 export async function commanded(command: RespCommand, ...words: (string | number)[]): Promise<Outcome> {
   const reply = await command.handle({
+    principal: ANONYMOUS,
     count: words.length,
     text: (index) => String(words[index]),
     bytes: (index) => Buffer.from(String(words[index])),

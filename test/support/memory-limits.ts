@@ -1,3 +1,5 @@
+import { Namespace } from '../../src/extensions/counters/namespace.ts'
+import { Reservations } from '../../src/extensions/counters/reservations.ts'
 import { MemoryPool } from '../../src/machine/system/memory-account.ts'
 import { MemoryBudget, type PartitionMemory } from '../../src/machine/system/memory-budget.ts'
 
@@ -11,5 +13,14 @@ export function limitedMemory(bytes: number, userPercent = 100, resourcePercent 
   }
   const { limits } = new MemoryBudget('test', 1, config).open().state
   const pool = () => new MemoryPool({ ...limits, capacityBytes: () => bytes })
-  return { state: pool(), responses: pool(), fences: pool(), outbox: pool(), cache: pool() }
+  return { state: pool(), responses: pool(), fences: pool(), outbox: pool(), settings: pool(), cache: pool() }
+}
+
+/** Returns reservations for a counter namespace that has `freeBytes` left, and `growthBytes` more for existing state. */
+export function reservationsWith(freeBytes: number, growthBytes = 0): Reservations {
+  const capacityBytes = freeBytes + growthBytes
+  const reservePercent = growthBytes === 0 ? 0 : (100 * growthBytes) / capacityBytes
+  const pool = new MemoryPool(limitedMemory(capacityBytes).state.limits, reservePercent)
+  const namespace = new Namespace(pool.of(null))
+  return new Reservations(pool, { get: () => namespace })
 }

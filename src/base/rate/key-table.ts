@@ -1,4 +1,4 @@
-import type { ByteAccount } from '../byte-account.ts'
+import { type ByteAccount, textBytes } from '../byte-account.ts'
 import { type HashSecret, keyHash } from './key-hash.ts'
 import type { Row } from './meter.ts'
 
@@ -31,6 +31,10 @@ const CAPACITY_MIN = 8
 const BLOCK_CELLS_MAX = 32_768
 const BYTES_PER_KEY = 31
 const BYTES_PER_CELL = 8
+/** The objects of a shard, without its rows. */
+const SHARD_BYTES = 1_000
+/** The memory for key texts that a shard starts with. */
+const TEXT_BYTES_MIN = 256
 
 /** Marks of a key: the lowest bits of the number that says which slot follows. */
 const IS_WARM = 1
@@ -46,6 +50,8 @@ export class KeyTable {
   readonly #width: number
   readonly #room: KeyRoom
   readonly #shards: (Shard | undefined)[]
+  /** For a shard that there was no memory to create: the index of the shard that holds its keys. */
+  #redirects: Map<number, number> | null = null
   readonly #counts: Counts = { keys: 0, evictions: 0, changes: 0 }
 
   constructor(width: number, room: KeyRoom) {
@@ -106,7 +112,8 @@ export class KeyTable {
     const lists = this.#shards.map((shard) => shard?.keys ?? [])
     return (function* () {
       for (const keys of lists)
-        for (let slot = 0, count = keys.length; slot < count; slot++) yield keys[slot]!
+        for (let slot = 0, count = keys.length; slot < count; slot++)
+          if (keys[slot] !== undefined) yield keys[slot]!
     })()
   }
 
@@ -114,7 +121,8 @@ export class KeyTable {
   *drain(): Generator<DrainedKey, void, undefined> {
     for (const [index, shard] of this.#shards.entries()) {
       if (shard === undefined) continue
-      for (const [slot, key] of shard.keys.entries()) yield { key, isChanged: shard.takeChange(slot) }
+      for (const [slot, key] of shard.keys.entries())
+        if (key !== undefined) yield { key, isChanged: shard.takeChange(slot) }
       this.#shards[index] = undefined
       shard.close()
     }
@@ -132,17 +140,29 @@ export class KeyTable {
   #open(key: string, marks: number): Row {
     const hash = keyHash(key, this.#room.secret)
     const index = this.#indexOf(hash)
-    const shard = this.#shards[index] ?? new Shard(this.#width, this.#room, this.#counts)
-    this.#shards[index] = shard
+    const shard = this.#shards[index] ?? this.#addShard(index)
     const found = shard.find(key, hash)
     const slot = found < 0 ? shard.add(key, hash) : found
+    if (slot < 0) return { cells: new Float64Array(this.#width), at: 0 }
     shard.mark(slot, marks)
     return shard.rowOf(slot)
   }
 
+  /** Only the first shard is created if the account is full. */
+  #addShard(index: number): Shard {
+    const bytes = SHARD_BYTES + TEXT_BYTES_MIN + CAPACITY_MIN * (BYTES_PER_KEY + BYTES_PER_CELL * this.#width)
+    const existing = this.#room.account.fits(bytes)
+      ? -1
+      : this.#shards.findIndex((shard) => shard !== undefined)
+    if (existing < 0) this.#shards[index] = new Shard(this.#width, this.#room, this.#counts)
+    else this.#redirects = (this.#redirects ?? new Map<number, number>()).set(index, existing)
+    return this.#shards[existing < 0 ? index : existing]!
+  }
+
   /** By the upper bits of a hash; the lower ones choose the chain in a shard. */
   #indexOf(hash: number): number {
-    return Math.floor(((hash >>> 0) / 2 ** 32) * this.#shards.length)
+    const index = Math.floor(((hash >>> 0) / 2 ** 32) * this.#shards.length)
+    return this.#redirects?.get(index) ?? index
   }
 }
 
@@ -159,7 +179,11 @@ const NO_CELLS = new Float64Array(0)
 class Shard {
   count = 0
   changedCount = 0
-  readonly keys: string[] = []
+  /** A slot is undefined if its key was evicted to free memory for a longer key in another slot. */
+  readonly keys: (string | undefined)[] = []
+  #textBytes = 0
+  /** The most that the keys' texts have taken so far. The account is charged for this. */
+  #textBytesMax = TEXT_BYTES_MIN
   /** The numbers of the slots, `2 ** #blockBits` of them in each array; the last may have fewer. */
   readonly #blocks: Float64Array[] = []
   readonly #blockBits: number
@@ -178,6 +202,7 @@ class Shard {
     this.#width = width
     this.#blockBits = Math.max(0, Math.floor(Math.log2(BLOCK_CELLS_MAX / width)))
     this.#room = room
+    room.account.add(SHARD_BYTES + TEXT_BYTES_MIN)
   }
 
   rowOf(slot: number): KeyRow {
@@ -188,8 +213,8 @@ class Shard {
   /** Returns the shard's memory to the account. */
   close(): void {
     const slotBytes = (this.#links.length / 2) * (BYTES_PER_KEY + BYTES_PER_CELL * this.#width)
-    this.#room.account.add(-this.keys.reduce((bytes, key) => bytes + key.length, slotBytes))
-    this.#counts.keys -= this.count
+    this.#room.account.add(-SHARD_BYTES - slotBytes - this.#textBytesMax)
+    this.#counts.keys -= this.keys.filter((key) => key !== undefined).length
   }
 
   /** -1: the key is not there. */
@@ -227,13 +252,24 @@ class Shard {
     this.#links[slot * 2 + 1] = (next << MARK_BITS) | (this.#links[slot * 2 + 1]! & MARKS)
   }
 
+  /** Returns the key's slot, or -1 if the account is full and the key is longer than all keys of the shard together. */
   add(key: string, hash: number): number {
+    const { account, keysMax } = this.#room
+    const bytes = textBytes(key)
+    const missingBytes = this.#textBytes + bytes - this.#textBytesMax
+    const hasText = missingBytes <= 0 || this.#counts.keys === 0 || account.fits(missingBytes)
+    if (!hasText && bytes > this.#textBytesMax) return -1
     const isFull =
-      this.count === this.#room.keysMax || (this.count * 2 === this.#links.length && !this.#grow())
-    if (!isFull) this.#counts.keys++
+      !hasText || this.count === keysMax || (this.count * 2 === this.#links.length && !this.#grow())
     const slot = isFull ? this.#evict() : this.count++
+    while (!hasText && this.#textBytes + bytes > this.#textBytesMax) this.#evict()
+    this.#counts.keys++
     this.keys[slot] = key
-    this.#room.account.add(key.length)
+    this.#textBytes += bytes
+    if (this.#textBytes > this.#textBytesMax) {
+      account.add(this.#textBytes - this.#textBytesMax)
+      this.#textBytesMax = this.#textBytes
+    }
     this.#links[slot * 2] = hash
     this.#chain(slot)
     return slot
@@ -261,7 +297,7 @@ class Shard {
     }
     if (capacity > this.#first.length) {
       this.#first = new Int32Array(this.#first.length * 2)
-      for (let slot = 0; slot < this.count; slot++) this.#chain(slot)
+      for (let slot = 0; slot < this.count; slot++) if (this.keys[slot] !== undefined) this.#chain(slot)
     }
     return true
   }
@@ -274,8 +310,13 @@ class Shard {
     }
     const slot = this.#hand
     this.#hand = (slot + 1) % this.count
+    const key = this.keys[slot]
+    if (key === undefined) return slot
     this.#unchain(slot)
-    this.#room.account.add(-this.keys[slot]!.length)
+    this.takeChange(slot)
+    this.keys[slot] = undefined
+    this.#textBytes -= textBytes(key)
+    this.#counts.keys--
     const { cells, at } = this.rowOf(slot)
     cells.fill(0, at, at + this.#width)
     this.#counts.evictions++

@@ -254,8 +254,8 @@ export class KeyedLimit {
       }
     for (const key of this.#blocks?.keys() ?? []) {
       const nowMs = now()
-      const row = this.#blocks!.findAgain(key)!
-      yield row.cells[row.at]! > nowMs ? this.#keptRow('block', key, row, nowMs) : null
+      const row = this.#blocks!.findAgain(key)
+      yield row !== null && row.cells[row.at]! > nowMs ? this.#keptRow('block', key, row, nowMs) : null
     }
   }
 

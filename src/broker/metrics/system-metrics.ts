@@ -35,7 +35,7 @@ function boundedRead(system: MeasuredSystem, { name, labels }: SystemMetric): Me
     const shown: Sample[] = []
     let rest: number | null = null
     for (const [id, sum] of sums)
-      if (own.has(id) || own.size < SERIES_MAX) {
+      if (labels.every((label) => label in sum.labels) && (own.has(id) || own.size < SERIES_MAX)) {
         own.add(id)
         shown.push(sum)
       } else rest = (rest ?? 0) + sum.value

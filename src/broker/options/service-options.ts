@@ -34,7 +34,7 @@ export const serviceOptions = {
     { own: true, min: 1_048_576, dynamic: true },
   ),
   'service.memory.weights': list(
-    'counters:25,rate-limiter:20,delayed:20,scheduler:15,webhooks:15,locks:5',
+    'counters:25,rate-limiter:25,delayed:18,scheduler:15,webhooks:12,locks:5',
     `Divides service.memory.bytes between the services, as a list of service:weight with weights from 1 to 100. A service that is not listed has the weight ${WEIGHT_DEFAULT}.`,
     { own: true, check: entriesFault, dynamic: true },
   ),
@@ -50,7 +50,7 @@ export const serviceOptions = {
   ),
   'service.memory.per.resource.percent': int(
     '80',
-    'Percentage that one counter namespace, rate limit or delay topic may take of the service memory that is available to its owner.',
+    'Percentage that one counter namespace, delay topic, rate limit domain or rate limit may take of the service memory that is available to it.',
     { own: true, min: 1, max: 100, dynamic: true },
   ),
 }

@@ -1,8 +1,10 @@
+import { textBytes } from '../../base/byte-account.ts'
 import { type Int64, int64Of, sumOf } from '../../base/int64.ts'
 import type { Count, CounterEvent } from './counter-event.ts'
 import { LifetimeChanges } from './lifetime/lifetime-changes.ts'
 import type { Namespace } from './namespace.ts'
 import type { Part } from './parts/parts.ts'
+import type { NoRoom, Reservations } from './reservations.ts'
 import { touches } from './settings/expiry.ts'
 import type { Note, SketchChanges, Union } from './sketches/sketch-changes.ts'
 import type { SketchKind } from './sketches/sketch-kind.ts'
@@ -34,13 +36,13 @@ export type Change =
   | Union
 
 /** The reasons for which a counter stays as it is. `not-there`: also where there is no end that could be taken back. */
-export type ChangeFault = 'overflow' | 'no-room' | 'not-there'
+export type ChangeFault = { readonly fault: 'overflow' | 'not-there' } | NoRoom
 
 /**
  * The result of a change: of an addition the new value, of one to a sketch 1 where that has changed, of one to the lifetime 1, of the others
  * the value before; and the sketch that was asked for.
  */
-export type Changed = { readonly value: Int64; readonly packed?: Buffer } | { readonly fault: ChangeFault }
+export type Changed = { readonly value: Int64; readonly packed?: Buffer } | ChangeFault
 
 /** So many characters are as much work as a change, and so many changes as a whole sketch, or all parts of a counter. */
 const CHARACTERS = 32
@@ -60,6 +62,10 @@ export function weightOf(change: Change): number {
 
 /** The most clusters whose parts a counter can have. */
 const ORIGINS_MAX = 100
+const TOO_MANY_ORIGINS: NoRoom = {
+  fault: 'no-room',
+  detail: `a counter can have parts from at most ${ORIGINS_MAX} other clusters`,
+}
 /** The second of additions of which nobody says when they were made. */
 export const NO_TIME = -1
 
@@ -87,14 +93,12 @@ export interface TopicAdditions {
   readonly faultCount: number
 }
 
-/** The namespaces of a machine, and perhaps those of a turn more: metrics go through all of them at once. */
-export const NAMESPACES_MAX = 10_000
 /** Memory of a counter beside its name. */
-const COUNTER_BYTES = 80
+const COUNTER_BYTES = 96
 
 /** Memory of a counter, about. */
 export function counterBytes(name: string): number {
-  return COUNTER_BYTES + name.length
+  return COUNTER_BYTES + textBytes(name)
 }
 
 /**
@@ -102,11 +106,10 @@ export function counterBytes(name: string): number {
  * value.
  */
 export class Changes {
-  readonly #namespaces: Pick<ReadonlyMap<string, Namespace>, 'get' | 'size'>
+  readonly #namespaces: Pick<ReadonlyMap<string, Namespace>, 'get'>
   readonly #deleted: CounterEvent[] = []
   readonly #traces: Traces
-  /** The memory that is left for new counters. */
-  #roomBytes: number
+  readonly #memory: Reservations
   /** By namespace and name; undefined: it is gone. */
   readonly #values = new Map<string, Map<string, Int64 | undefined>>()
 
@@ -115,16 +118,16 @@ export class Changes {
 
   /** `namespaces`: the counters as they are now. */
   constructor(
-    namespaces: Pick<ReadonlyMap<string, Namespace>, 'get' | 'size'>,
-    roomBytes: number,
+    namespaces: Pick<ReadonlyMap<string, Namespace>, 'get'>,
+    memory: Reservations,
     traces: Traces,
     sketches: SketchChanges,
   ) {
     this.#namespaces = namespaces
-    this.#roomBytes = roomBytes
+    this.#memory = memory
     this.#traces = traces
     this.#sketches = sketches
-    this.#lifetimes = new LifetimeChanges(roomBytes)
+    this.#lifetimes = new LifetimeChanges(memory)
   }
 
   /** `atMs`: the time of an addition, since 1970. */
@@ -167,8 +170,8 @@ export class Changes {
         return this.#lifetimes.persist(namespace, known, name) ? { value: 1 } : { fault: 'not-there' }
       case 'expire': {
         const endMs = atMs + change.seconds * 1_000
-        if (change.seconds <= 0) this.#take(namespace, known, name, 'delete')
-        else if (!this.#lifetimes.end(namespace, known, name, endMs)) return { fault: 'no-room' }
+        if (change.seconds > 0) return this.#lifetimes.end(namespace, known, name, endMs) ?? { value: 1 }
+        this.#take(namespace, known, name, 'delete')
         return { value: 1 }
       }
       default:
@@ -202,16 +205,13 @@ export class Changes {
     const { parts, by, isNews, growthBytes } = merged
     // Else clusters that bring in each other's parts every minute would keep counters alive for ever that have a time to live.
     if (!isNews) return { value: this.#valueOf(namespace, name) ?? 0 }
-    const hasRoom = growthBytes === 0 || growthBytes <= this.#roomBytes
-    const isTooMuch = parts.imported.length > ORIGINS_MAX || !hasRoom
-    if (isTooMuch) return { fault: 'no-room' }
+    if (parts.imported.length > ORIGINS_MAX) return TOO_MANY_ORIGINS
+    const rejection = this.#memory.reserve(namespace, growthBytes)
+    if (rejection !== null) return rejection
     const amount = int64Of(String(by))
     if (amount === null) return { fault: 'overflow' }
     const made = this.make(namespace, { kind: 'add', name, by: amount, isImported: true }, atMs)
-    if ('value' in made) {
-      this.#roomBytes -= growthBytes
-      this.#traces.parts.set(namespace, name, parts)
-    }
+    if ('value' in made) this.#traces.parts.set(namespace, name, parts)
     return made
   }
 
@@ -258,12 +258,8 @@ export class Changes {
   #add(namespace: string, name: string, value: Int64 | undefined, by: Int64): Changed {
     const sum = sumOf(value ?? 0, by)
     if (sum === null) return { fault: 'overflow' }
-    if (value === undefined) {
-      const isNamespaceNew = this.#namespaces.get(namespace) === undefined
-      if (isNamespaceNew && this.#namespaces.size >= NAMESPACES_MAX) return { fault: 'no-room' }
-      if (counterBytes(name) > this.#roomBytes) return { fault: 'no-room' }
-      this.#roomBytes -= counterBytes(name)
-    }
+    const rejection = value === undefined ? this.#memory.reserve(namespace, counterBytes(name)) : null
+    if (rejection !== null) return rejection
     this.#set(namespace, name, sum)
     return { value: sum }
   }

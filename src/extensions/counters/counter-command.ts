@@ -87,8 +87,8 @@ export type CounterReply =
   | { readonly changed: readonly Changed[] }
   /** To `value` and `watch`. */
   | CounterValue
-  /** To `time`; false: there are too many already, or no such counter. */
-  | { readonly isTimed: boolean }
+  /** To `time`; false: there is no such counter, or the memory limit in `limit` was reached. */
+  | { readonly isTimed: boolean; readonly limit?: string }
   /** To `catch-up`; true: it has taken too long. */
   | { readonly isBehind: boolean }
   /** To `page`. */
@@ -97,7 +97,7 @@ export type CounterReply =
   | { readonly namespaces: readonly ListedNamespace[] }
   /** To `account`: of those counters that there are. */
   | { readonly accounts: readonly Account[]; readonly until: TopicPositions | null }
-  /** To `parts`; null: there is no such counter. */
-  | { readonly parts: Parts | null }
+  /** To `parts`; null: there is no such counter, or the memory limit in `limit` was reached. */
+  | { readonly parts: Parts | null; readonly limit?: string }
   /** To commands about settings. */
   | { readonly settings: SettingsReply | SnapshotReply }

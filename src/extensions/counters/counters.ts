@@ -64,14 +64,14 @@ export class Counters {
     return (await this.#port.query(machineKeyOf(namespace, name), query)) as CounterValue | Refused
   }
 
-  /** Has sums kept by time for a counter from now on. False: there are too many already, or no such counter. */
-  async keepTimes(namespace: string, name: string): Promise<boolean | Refused> {
+  /** Has sums kept by time for a counter from now on. */
+  async keepTimes(namespace: string, name: string): Promise<ReplyOf<'isTimed'> | Refused> {
     const reply = await this.#port.submit(
       machineKeyOf(namespace, name),
       { kind: 'time', namespace, name },
       null,
     )
-    return isRefused(reply) ? reply : (reply as ReplyOf<'isTimed'>).isTimed
+    return reply as ReplyOf<'isTimed'> | Refused
   }
 
   /** Waits until the owner of a counter has taken all that its topic has now. False: it takes too long. */

@@ -12,7 +12,7 @@ export async function decidedChanges(
   machineKey: string,
   namespace: string,
   changes: readonly Change[],
-  request: HttpRequest | null = null,
+  request: Pick<HttpRequest, 'principal' | 'idempotency' | 'fence'> | null,
 ): Promise<readonly (Changed | Refused)[]> {
   const reply = await port.submit(machineKey, { kind: 'change', namespace, changes }, request)
   if (isRefused(reply)) return changes.map(() => reply)

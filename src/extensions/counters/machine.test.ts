@@ -4,7 +4,7 @@ import { systemNow } from '../../../test/support/system-now.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { END_OF_TURN } from '../../machine/machine.ts'
 import type { PartitionId } from '../../machine/system/system-machine.ts'
-import { type Change, NAMESPACES_MAX } from './changes.ts'
+import type { Change } from './changes.ts'
 import type { CounterCommand, CounterReply } from './counter-command.ts'
 import { type CounterEvent, counterCodec } from './counter-event.ts'
 import { CounterMachine } from './machine.ts'
@@ -172,17 +172,6 @@ describe('counters', () => {
     expect(valueIn(machine, 'home')).toMatchObject({ value: 0, window: { sinceS: 0, sum: 3 } })
     turn(machine, change({ kind: 'delete', name: 'home' }), change(add('home')))
     expect(valueIn(machine, 'home')).toMatchObject({ value: 1, window: null })
-  })
-
-  it('have no more room where there are too many namespaces, but in those that there are', () => {
-    const machine = new CounterMachine()
-    for (let index = 1; index < NAMESPACES_MAX; index++)
-      machine.apply({ kind: 'counted', namespace: `n${index}`, counts: [['a', 1]] })
-    const addIn = (namespace: string) =>
-      turn(machine, { kind: 'change', namespace, changes: [add('b')] }).replies
-    expect(addIn('last')).toEqual([[{ value: 1 }]])
-    expect(addIn('more')).toEqual([[{ fault: 'no-room' }]])
-    expect(addIn('n1')).toEqual([[{ value: 1 }]])
   })
 
   it('are the same wherever their log begins anew', () => {

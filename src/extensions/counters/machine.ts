@@ -1,7 +1,8 @@
-import { ByteAccount } from '../../base/byte-account.ts'
 import { END_OF_TURN } from '../../machine/machine.ts'
 import type { Agenda } from '../../machine/moments/agenda.ts'
 import { StateMap } from '../../machine/state-map.ts'
+import { type MemoryPool, NO_USER } from '../../machine/system/memory-account.ts'
+import { unlimitedMemory } from '../../machine/system/memory-budget.ts'
 import type { DefinitionStatus, DenialOf } from '../../machine/system/service-access.ts'
 import type { SourceTopic } from '../../machine/system/source-topics.ts'
 import type { SystemDecision, SystemMachine, SystemNow } from '../../machine/system/system-machine.ts'
@@ -11,14 +12,17 @@ import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from '.
 import type { Count, CounterEvent } from './counter-event.ts'
 import { ADDITIONS, PASSED_OVER, SKETCHES } from './counter-metrics.ts'
 import { Lifetimes } from './lifetime/lifetimes.ts'
-import { Namespace } from './namespace.ts'
+import { Namespace, namespaceAccount } from './namespace.ts'
 import { namespacePage } from './namespaces/namespace-page.ts'
 import { PageScan } from './page-scan.ts'
+import { NO_PARTS, partsBytes } from './parts/parts.ts'
+import { Reservations } from './reservations.ts'
 import { expire, firstExpiryTimer } from './settings/expiry.ts'
 import { SettingsKeeper } from './settings/keeper.ts'
 import { expiryDenial } from './settings/settings.ts'
 import { SketchChanges } from './sketches/sketch-changes.ts'
 import { Sketches } from './sketches/sketches.ts'
+import { SUMS_BYTES } from './time-sums.ts'
 import { TraceKeeper } from './trace-keeper.ts'
 
 type Decision = SystemDecision<CounterCommand, CounterEvent, CounterReply>
@@ -35,7 +39,8 @@ const WATCH_MS = 1_000
 /** The time between two looks at how far a topic is taken, and the longest that anybody waits for it. */
 const CATCH_UP_MS = 5
 const CATCH_UP_MS_MAX = 5_000
-const MEMORY_BYTES_MAX = 256 * 1024 * 1024
+/** The namespaces that a metric reports one by one. The others are summed, because there can be tens of thousands. */
+const SAMPLES_MAX = 200
 
 /**
  * Counters by namespace and name. The changes of one turn of the event loop are decided at its end, together, so that a counter that
@@ -45,13 +50,14 @@ export class CounterMachine
   implements SystemMachine<CounterCommand, CounterEvent, CounterReply, CounterQuery>
 {
   readonly #namespaces = new StateMap<string, Namespace>()
-  readonly #memory = new ByteAccount(MEMORY_BYTES_MAX)
-  readonly #sketches = new Sketches(this.#memory)
-  readonly #traces = new TraceKeeper(this.#memory)
-  readonly #settings = new SettingsKeeper(this.#namespaces)
+  readonly #memory: MemoryPool
+  readonly #reservations: Reservations
+  readonly #sketches = new Sketches()
+  readonly #traces = new TraceKeeper()
+  readonly #settings: SettingsKeeper
   readonly #lifetimes: Lifetimes
   /** The changes of this turn, with the tickets to answer. */
-  #waiting: { readonly ticket: number; readonly command: ChangeCommand }[] = []
+  #waiting: { readonly ticket: number; readonly command: ChangeCommand; readonly user: string }[] = []
   #waitingWeight = 0
   /** The additions since the machine began, by namespace. */
   readonly #additions = new Map<string, number>()
@@ -59,8 +65,11 @@ export class CounterMachine
   #passedOver = 0
 
   /** `agenda`: without one counters that are over are not seen any more, but stay until somebody changes them. */
-  constructor(agenda: Agenda = { add: () => {} }) {
-    this.#lifetimes = new Lifetimes(agenda, this.#memory)
+  constructor(agenda: Agenda = { add: () => {} }, memory = unlimitedMemory()) {
+    this.#memory = memory.state
+    this.#reservations = new Reservations(memory.state, this.#namespaces)
+    this.#settings = new SettingsKeeper(this.#namespaces, memory.settings)
+    this.#lifetimes = new Lifetimes(agenda)
   }
 
   decide(command: CounterCommand, ticket: number, now: SystemNow): Decision {
@@ -77,10 +86,7 @@ export class CounterMachine
       const accounts = this.#namespaces.get(namespace)?.accountsOf(names) ?? []
       return { events: [], replies: [{ ticket, reply: { accounts, until: now.positionsOf(namespace) } }] }
     }
-    if (command.kind === 'parts') {
-      const { parts, events } = this.#traces.partsOf(this.#namespaces.get(command.namespace), command, now)
-      return { events, replies: [{ ticket, reply: { parts } }] }
-    }
+    if (command.kind === 'parts') return this.#parts(command, ticket, now)
     if (command.kind === 'expire') return expire(command, this.#namespaces.get(command.namespace), now)
     if (command.kind === 'configure' || command.kind === 'adopt' || command.kind === 'settings')
       return this.#settings.decide(command, ticket, now)
@@ -93,7 +99,7 @@ export class CounterMachine
       const again: CounterCommand = { ...command, asked: ticket }
       return { events: [], timers: [{ key: `watch ${ticket}`, delayMs: WATCH_MS, command: again }] }
     }
-    this.#waiting.push({ ticket, command })
+    this.#waiting.push({ ticket, command, user: now.principal ?? NO_USER })
     for (const change of command.changes) this.#waitingWeight += weightOf(change)
     if (this.#waitingWeight >= CHANGES_MAX) return this.#settle(now)
     if (this.#waiting.length > 1) return { events: [] }
@@ -108,11 +114,15 @@ export class CounterMachine
   takeDigest(digest: unknown, now: SystemNow): readonly CounterEvent[] | null {
     const { namespace, additions, faultCount } = digest as TopicAdditions
     const changes = this.#changes(now, false)
+    this.#reservations.user = now.principal ?? NO_USER
     let added = 0
     let passedOver = faultCount
     for (const one of additions) {
       const changed = changes.addAll(namespace, one, now.wallMs)
-      if (changed === null) return null
+      if (changed === null) {
+        this.#reservations.release()
+        return null
+      }
       if ('fault' in changed) passedOver += one.count
       else {
         added += one.count
@@ -122,7 +132,7 @@ export class CounterMachine
     }
     this.#passedOver += passedOver
     this.#countAdditions(namespace, added)
-    return changes.events(now.wallMs)
+    return [...changes.events(now.wallMs), ...this.#reservations.release()]
   }
 
   nameOf(id: number): string | undefined {
@@ -157,9 +167,9 @@ export class CounterMachine
 
   /** `isDirect`: they come of requests. */
   #changes(now: SystemNow, isDirect: boolean): Changes {
-    const roomBytes = this.#memory.capacityBytes - this.#memory.usedBytes
-    const sketches = new SketchChanges(this.#sketches, roomBytes)
-    return new Changes(this.#namespaces, roomBytes, this.#traces.begin(now, isDirect), sketches)
+    const memory = this.#reservations
+    const sketches = new SketchChanges(this.#sketches, memory)
+    return new Changes(this.#namespaces, memory, this.#traces.begin(now, isDirect, memory), sketches)
   }
 
   #catchUp(command: CatchUpCommand, ticket: number, now: SystemNow): Decision {
@@ -175,24 +185,37 @@ export class CounterMachine
 
   #time(namespace: string, name: string, ticket: number, now: SystemNow): Decision {
     const known = this.#namespaces.get(namespace)
-    const hasSums = known?.timeSums.has(name) === true
-    const event =
-      known?.counts.has(name) === true && !hasSums ? this.#traces.timing(namespace, known, name, now) : null
-    return {
-      events: event === null ? [] : [event],
-      replies: [{ ticket, reply: { isTimed: hasSums || event !== null } }],
-    }
+    const answer = (reply: CounterReply, events: readonly CounterEvent[] = []) => ({
+      events,
+      replies: [{ ticket, reply }],
+    })
+    if (known?.timeSums.has(name) === true) return answer({ isTimed: true })
+    if (known?.counts.has(name) !== true) return answer({ isTimed: false })
+    const limit = known.memory.rejection(SUMS_BYTES)
+    if (limit !== null) return answer({ isTimed: false, limit })
+    return answer({ isTimed: true }, [this.#traces.timing(namespace, known, name, now)])
+  }
+
+  #parts(command: Extract<CounterCommand, { kind: 'parts' }>, ticket: number, now: SystemNow): Decision {
+    const known = this.#namespaces.get(command.namespace)
+    const { parts, events } = this.#traces.partsOf(known, command, now)
+    const limit = events.length === 0 ? null : known!.memory.rejection(partsBytes(NO_PARTS))
+    if (limit !== null) return { events: [], replies: [{ ticket, reply: { parts: null, limit } }] }
+    return { events, replies: [{ ticket, reply: { parts } }] }
   }
 
   #settle(now: SystemNow): Decision {
     const changes = this.#changes(now, true)
-    const replies = this.#waiting.map(({ ticket, command: { namespace, changes: asked } }) => ({
-      ticket,
-      reply: { changed: asked.map((change) => this.#make(changes, namespace, change, now.wallMs)) },
-    }))
+    const replies = this.#waiting.map(({ ticket, user, command: { namespace, changes: asked } }) => {
+      this.#reservations.user = user
+      return {
+        ticket,
+        reply: { changed: asked.map((change) => this.#make(changes, namespace, change, now.wallMs)) },
+      }
+    })
     this.#waiting = []
     this.#waitingWeight = 0
-    return { events: changes.events(now.wallMs), replies }
+    return { events: [...changes.events(now.wallMs), ...this.#reservations.release()], replies }
   }
 
   #page(command: PageCommand, ticket: number): Decision {
@@ -225,27 +248,36 @@ export class CounterMachine
   }
 
   apply(event: CounterEvent): void {
-    if (this.#sketches.apply(event)) return
     const { namespace } = event
-    const known = this.#namespaces.get(namespace) ?? new Namespace()
-    if (event.kind === 'counted')
+    const known =
+      this.#namespaces.get(namespace) ?? new Namespace(namespaceAccount(this.#memory, NO_USER, namespace))
+    if (!this.#sketches.apply(event, known)) this.#applyTo(known, event)
+    if (known.isEmpty) {
+      known.memory.clear()
+      this.#namespaces.delete(namespace)
+      this.#additions.delete(namespace)
+    } else if (!this.#namespaces.has(namespace)) this.#namespaces.set(namespace, known)
+  }
+
+  #applyTo(known: Namespace, event: CounterEvent): void {
+    if (event.kind === 'owned') {
+      const { usedBytes } = known.memory
+      known.memory.clear()
+      known.memory = namespaceAccount(this.#memory, event.user, event.namespace, usedBytes)
+    } else if (event.kind === 'counted')
       for (const [name, value] of event.counts) {
         const { size } = known.counts
         known.counts.set(name, value)
-        if (known.counts.size > size) this.#memory.add(counterBytes(name))
+        if (known.counts.size > size) known.memory.add(counterBytes(name))
       }
     else if (event.kind === 'deleted') {
       // In a replay there may be traces of a counter whose value is said later.
-      if (known.counts.delete(event.name)) this.#memory.add(-counterBytes(event.name))
+      if (known.counts.delete(event.name)) known.memory.add(-counterBytes(event.name))
       this.#traces.forget(known, event.name)
       this.#lifetimes.forget(known, event.name)
     } else if (event.kind === 'configured') this.#settings.apply(event, known)
     else if (event.kind === 'ends') this.#lifetimes.apply(event, known)
     else this.#traces.apply(event, known)
-    if (known.isEmpty) {
-      this.#namespaces.delete(namespace)
-      this.#additions.delete(namespace)
-    } else if (!this.#namespaces.has(namespace)) this.#namespaces.set(namespace, known)
   }
 
   /** Every machine has a copy of the settings, so only one reports them. */
@@ -270,6 +302,9 @@ export class CounterMachine
       if (counts.length > 0) yield { kind: 'counted', namespace, counts }
       yield* this.#traces.said(namespace, known)
       yield* this.#lifetimes.said(namespace, known)
+      // The namespace may have been deleted and created again by another user in the meantime.
+      const user = this.#namespaces.get(namespace)?.memory.user ?? NO_USER
+      if (user !== NO_USER) yield { kind: 'owned', namespace, user }
     }
     // Counters may have gone before it was their turn.
     yield* this.#traces.saidOfGone()
@@ -278,11 +313,13 @@ export class CounterMachine
   *samples(metric: string): Iterable<SystemSample> {
     if (metric === PASSED_OVER) return yield { labels: {}, value: this.#passedOver }
     if (metric === SKETCHES) return yield* this.#sketches.samples()
-    for (const [namespace, { counts }] of this.#namespaces.entries())
-      yield {
-        labels: { namespace },
-        value: metric === ADDITIONS ? (this.#additions.get(namespace) ?? 0) : counts.size,
-      }
+    let [index, rest] = [0, 0]
+    for (const [namespace, { counts }] of this.#namespaces.entries()) {
+      const value = metric === ADDITIONS ? (this.#additions.get(namespace) ?? 0) : counts.size
+      if (index++ < SAMPLES_MAX) yield { labels: { namespace }, value }
+      else rest += value
+    }
+    if (index > SAMPLES_MAX) yield { labels: {}, value: rest }
   }
 }
 

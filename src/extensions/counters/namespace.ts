@@ -1,11 +1,27 @@
 import type { Int64 } from '../../base/int64.ts'
 import type { RecentSketch } from '../../base/sketch/recent-sketch.ts'
 import { StateMap } from '../../machine/state-map.ts'
+import { type MemoryAccount, MemoryPool, NO_USER } from '../../machine/system/memory-account.ts'
 import type { Account, History } from './history/history.ts'
 import type { Lifetime } from './lifetime/lifetime.ts'
 import type { Parts } from './parts/parts.ts'
 import type { HeldSettings } from './settings/settings.ts'
 import type { TimeSums } from './time-sums.ts'
+
+/** The memory of an empty namespace, without its name. */
+const NAMESPACE_BYTES = 900
+
+/** Opens the account of a namespace, and charges it `bytes`. Default: the size of an empty namespace. */
+export function namespaceAccount(
+  pool: MemoryPool,
+  user: string,
+  namespace: string,
+  bytes = NAMESPACE_BYTES + namespace.length,
+): MemoryAccount {
+  const account = pool.of(user).resource(`counter namespace ${namespace}`)
+  account.add(bytes)
+  return account
+}
 
 /** The counters of one namespace that one machine owns. */
 export class Namespace {
@@ -24,6 +40,14 @@ export class Namespace {
   readonly lifetimes = new StateMap<string, Lifetime>()
   /** null: it has none. */
   settings: HeldSettings | null = null
+  /** The number of its sketches, which `Sketches` stores. */
+  sketchCount = 0
+  /** Everything in the namespace is charged here, except its settings. */
+  memory: MemoryAccount
+
+  constructor(memory = new MemoryPool().of(NO_USER)) {
+    this.memory = memory
+  }
 
   /** Whether there may be sums by time of its counters. */
   get isTimed(): boolean {
@@ -76,6 +100,6 @@ export class Namespace {
   get isEmpty(): boolean {
     const { counts, timeSums, recents, changedS, histories, parts, lifetimes, settings } = this
     const all = [counts, timeSums, recents, changedS, histories, parts, lifetimes]
-    return settings === null && all.every(({ size }) => size === 0)
+    return settings === null && this.sketchCount === 0 && all.every(({ size }) => size === 0)
   }
 }

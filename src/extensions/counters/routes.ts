@@ -101,10 +101,12 @@ export const OF_EVERY = {
   readsItself: true,
 } as const
 
-export const FAULTS: Readonly<Record<ChangeFault, string>> = {
-  overflow: 'the counter would overflow a signed 64-bit integer',
-  'no-room': 'the counter service has reached its memory or namespace limit; delete unused counters',
-  'not-there': 'the counter does not exist',
+/** Returns the error text for a change that was not applied. */
+export function faultText(changed: ChangeFault): string {
+  if (changed.fault === 'no-room') return changed.detail
+  return changed.fault === 'overflow'
+    ? 'the counter would overflow a signed 64-bit integer'
+    : 'the counter does not exist'
 }
 
 async function add(counters: Counters, request: HttpRequest): Promise<HttpAnswer> {
@@ -133,7 +135,7 @@ function resultOf(
   get: boolean,
   changed: Changed,
 ): { name: string; value?: string; error?: string } {
-  if ('fault' in changed) return { name, error: FAULTS[changed.fault] }
+  if ('fault' in changed) return { name, error: faultText(changed) }
   return get ? { name, value: String(changed.value) } : { name }
 }
 
@@ -192,12 +194,12 @@ export async function valueIn(
 ): Promise<CounterValue | HttpAnswer> {
   let found = await counters.value(namespace, name, lengthS, more)
   if (lengthS !== null && !isRefused(found) && found.value !== null && found.window === null) {
-    const isTimed = await counters.keepTimes(namespace, name)
-    if (isRefused(isTimed)) return refusedProblem(isTimed)
-    if (!isTimed)
+    const timed = await counters.keepTimes(namespace, name)
+    if (isRefused(timed)) return refusedProblem(timed)
+    if (timed.limit !== undefined)
       return problem(
         'not-counted',
-        'cannot track time windows (recent totals) for this counter: the memory reserved for windows is full; delete unused counters',
+        `cannot track time windows for this counter: ${timed.limit}: delete unused counters`,
       )
     found = await counters.value(namespace, name, lengthS, more)
   }

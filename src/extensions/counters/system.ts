@@ -26,7 +26,8 @@ export const counters = defineSystem<
   name: 'counters',
   partitionCount: MACHINE_COUNT,
   codec: counterCodec,
-  begin: (agenda) => new CounterMachine(agenda),
+  memorySplit: { responses: 30, outbox: 0, settings: 8 },
+  begin: (agenda, _leastToken, memory) => new CounterMachine(agenda, memory),
   metrics: COUNTER_METRICS,
   beginWorker: ({ settings }, { environment }, port) => new SettingsReconciler(settings, port, environment),
   faces: (port) => ({

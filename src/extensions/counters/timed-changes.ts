@@ -1,14 +1,9 @@
-import { ByteAccount } from '../../base/byte-account.ts'
 import { type Int64, sumOf } from '../../base/int64.ts'
 import { type CalendarDays, calendarDays } from '../../base/rate/calendar-days.ts'
 import type { CounterEvent, TimedAddition } from './counter-event.ts'
 import type { Namespace } from './namespace.ts'
+import type { Reservations } from './reservations.ts'
 import { ADDITION_BYTES, SUMS_BYTES } from './time-sums.ts'
-
-/** Memory for sums by time. */
-const TIMED_BYTES_MAX = 128 * 1024 * 1024
-/** The part of it that is left for those that there are already. */
-const GROWTH_BYTES = TIMED_BYTES_MAX / 4
 
 /** The days of the time zones that somebody uses. */
 export class Zones {
@@ -35,46 +30,42 @@ interface Timed {
 /** `dropped`: for lack of room. */
 type Gone = 'deleted' | 'dropped'
 
-/** The memory for the sums by time of a machine's counters. */
-export function timedMemory(): ByteAccount {
-  return new ByteAccount(TIMED_BYTES_MAX)
-}
-
-/** Whether there is room for the sums by time of another counter. */
-export function hasRoomToBegin(memory: ByteAccount): boolean {
-  return memory.hasRoom(GROWTH_BYTES + SUMS_BYTES)
-}
-
 /** The changes of sums by time that come of changes which are decided together. */
 export class TimedChanges {
   readonly #zones: Zones
   readonly #nowS: number
-  /** The memory that is left for sums by time. */
-  #roomBytes: number
+  readonly #memory: Reservations
   /** By namespace and name. */
   readonly #timed = new Map<string, Map<string, Timed | Gone>>()
 
-  constructor(zones: Zones, nowMs: number, roomBytes: number) {
+  constructor(zones: Zones, nowMs: number, memory: Reservations) {
     this.#zones = zones
     this.#nowS = Math.floor(nowMs / 1_000)
-    this.#roomBytes = roomBytes
+    this.#memory = memory
   }
 
   /** Notes an addition, if sums of the counter are kept or should be. `isNew`: it is its first. */
   add(namespace: string, known: Namespace, name: string, by: Int64, atMs: number, isNew: boolean): void {
     const own = this.#of(namespace)
     const before = own.get(name)
-    const timed = typeof before === 'object' ? before : this.#begin(known, name, isNew, before !== undefined)
+    const timed =
+      typeof before === 'object' ? before : this.#begin(namespace, known, name, isNew, before !== undefined)
     if (timed === null) return
     const atS = Math.floor(atMs / 1_000)
     const same = timed.additions.get(atS)
-    if (same === undefined) this.#roomBytes -= ADDITION_BYTES
-    own.set(name, this.#roomBytes < 0 ? 'dropped' : timed)
+    const fits = same !== undefined || this.#memory.reserveGrowth(namespace, ADDITION_BYTES)
+    own.set(name, fits ? timed : 'dropped')
     const day = this.#zones.daysIn(timed.zone).numberOf(atS)
     timed.additions.set(atS, [name, atS, sumOf(same?.[2] ?? 0, by) ?? by, day])
   }
 
-  #begin({ timeSums, settings }: Namespace, name: string, isNew: boolean, isGone: boolean): Timed | null {
+  #begin(
+    namespace: string,
+    { timeSums, settings }: Namespace,
+    name: string,
+    isNew: boolean,
+    isGone: boolean,
+  ): Timed | null {
     const sums = isGone ? undefined : timeSums.get(name)
     if (sums !== undefined)
       return {
@@ -83,8 +74,7 @@ export class TimedChanges {
         zone: sums.zone,
         additions: new Map(),
       }
-    if (settings?.given.windows !== true || this.#roomBytes < GROWTH_BYTES + SUMS_BYTES) return null
-    this.#roomBytes -= SUMS_BYTES
+    if (settings?.given.windows !== true || this.#memory.reserve(namespace, SUMS_BYTES) !== null) return null
     const beginS = isNew ? 0 : this.#nowS
     return { beginS, isSetBack: false, zone: settings.given.zone ?? null, additions: new Map() }
   }

@@ -18,6 +18,8 @@ export type TraceEvent = { readonly namespace: string } & (
   /** The times at which counters end by themselves. */
   | { readonly kind: 'ends'; readonly ends: readonly CounterEnd[] }
   | ({ readonly kind: 'configured' } & SaidSettings)
+  /** The user that is charged for the namespace's memory. Ignored if the namespace does not exist. */
+  | { readonly kind: 'owned'; readonly user: string }
   | { readonly kind: 'history'; readonly name: string; readonly history: History }
   /** Additions of requests to counters whose history goes on. */
   | { readonly kind: 'direct'; readonly added: readonly (readonly [name: string, by: Int64])[] }
@@ -45,6 +47,7 @@ const KINDS = {
   recent: 23,
   seen: 24,
   united: 25,
+  owned: 30,
 } satisfies Readonly<Record<TraceEvent['kind'], number>>
 const KIND_OF = new Map(Object.entries(KINDS).map(([kind, number]) => [number, kind as TraceEvent['kind']]))
 

@@ -1,39 +1,30 @@
-import type { ByteAccount } from '../../base/byte-account.ts'
 import type { SystemNow } from '../../machine/system/system-machine.ts'
 import type { CounterEvent } from './counter-event.ts'
 import { historyBytes, withDirect } from './history/history.ts'
 import type { Namespace } from './namespace.ts'
 import { NO_PARTS, ownedParts, type Parts, partsBytes } from './parts/parts.ts'
 import { type RecentElements, Recents } from './recent/recents.ts'
+import type { Reservations } from './reservations.ts'
 import { type TimeSum, TimeSums } from './time-sums.ts'
-import { hasRoomToBegin, timedMemory, Zones } from './timed-changes.ts'
+import { Zones } from './timed-changes.ts'
 import type { Touch } from './trace-event.ts'
 import { Traces } from './traces.ts'
 
 /** Memory of the time at which a counter was changed. */
-const TOUCH_BYTES = 50
+const TOUCH_BYTES = 72
 /** The counters of which an event of a checkpoint tells. */
 const SAID_MAX = 100
 
 /** Keeps what changes leave beside the values of counters: in their namespaces, and within the memory that there is. */
 export class TraceKeeper {
-  readonly #memory: ByteAccount
-  readonly #timedMemory = timedMemory()
   readonly #recents = new Recents()
   readonly #zones = new Zones()
   /** The last epoch of an own part whose counter is gone: if that comes again, it is in a later one. */
   #epoch = 0
 
-  /** `memory`: of the counters, for all but sums by time. */
-  constructor(memory: ByteAccount) {
-    this.#memory = memory
-  }
-
   /** For changes that are decided now. `isDirect`: they come of requests, not of records. */
-  begin(now: SystemNow, isDirect: boolean): Traces {
-    const { roomBytes } = this.#recents
-    const epoch = this.#epochOf(now)
-    return new Traces(this.#zones, this.#memory, this.#timedMemory, roomBytes, now, isDirect, epoch)
+  begin(now: SystemNow, isDirect: boolean, memory: Reservations): Traces {
+    return new Traces(this.#zones, memory, now, isDirect, this.#epochOf(now))
   }
 
   /** The epoch of a part that begins now. */
@@ -41,9 +32,8 @@ export class TraceKeeper {
     return Math.max(Math.floor(wallMs), this.#epoch + 1)
   }
 
-  /** The event by which sums by time are kept of a counter from now on; null: there is no room. */
-  timing(namespace: string, known: Namespace, name: string, { wallMs }: SystemNow): CounterEvent | null {
-    if (!hasRoomToBegin(this.#timedMemory)) return null
+  /** The event by which sums by time are kept of a counter from now on. */
+  timing(namespace: string, known: Namespace, name: string, { wallMs }: SystemNow): CounterEvent {
     const zone = known.settings?.given.zone ?? null
     return { kind: 'timed', namespace, name, sums: [Math.floor(wallMs / 1_000)], zone }
   }
@@ -78,7 +68,7 @@ export class TraceKeeper {
     switch (event.kind) {
       case 'timed': {
         const sums = new TimeSums(event.sums, event.zone)
-        this.#timedMemory.add(sums.byteLength - (known.timeSums.get(event.name)?.byteLength ?? 0))
+        known.memory.add(sums.byteLength - (known.timeSums.get(event.name)?.byteLength ?? 0))
         known.timeSums.set(event.name, sums)
         return
       }
@@ -100,12 +90,12 @@ export class TraceKeeper {
         return
       case 'touched':
         for (const [name, atS] of event.touched) {
-          if (!known.changedS.has(name)) this.#memory.add(TOUCH_BYTES)
+          if (!known.changedS.has(name)) known.memory.add(TOUCH_BYTES)
           known.changedS.set(name, atS)
         }
         return
       case 'history':
-        this.#memory.add(historyBytes(event.history) - historyBytes(known.histories.get(event.name) ?? []))
+        known.memory.add(historyBytes(event.history) - historyBytes(known.histories.get(event.name) ?? []))
         known.histories.set(event.name, event.history)
         return
       case 'direct':
@@ -116,7 +106,7 @@ export class TraceKeeper {
         return
       case 'parts':
         this.#forgetParts(known, event.name)
-        this.#memory.add(partsBytes(event.parts))
+        known.memory.add(partsBytes(event.parts))
         known.parts.set(event.name, event.parts)
         return
       case 'own-part': {
@@ -136,28 +126,28 @@ export class TraceKeeper {
     this.#forgetParts(known, name)
     this.#epoch = Math.max(this.#epoch, known.parts.get(name)?.own?.epoch ?? 0)
     known.parts.delete(name)
-    this.#memory.add(-historyBytes(known.histories.get(name) ?? []))
+    known.memory.add(-historyBytes(known.histories.get(name) ?? []))
     known.histories.delete(name)
-    if (known.changedS.delete(name)) this.#memory.add(-TOUCH_BYTES)
+    if (known.changedS.delete(name)) known.memory.add(-TOUCH_BYTES)
   }
 
-  #changeSums({ timeSums }: Namespace, name: string, change: (sums: TimeSums) => void): void {
+  #changeSums({ timeSums, memory }: Namespace, name: string, change: (sums: TimeSums) => void): void {
     const sums = timeSums.get(name)
     if (sums === undefined) return
     const before = sums.byteLength
     change(sums)
-    this.#timedMemory.add(sums.byteLength - before)
+    memory.add(sums.byteLength - before)
   }
 
-  #forgetSums({ timeSums }: Namespace, name: string): void {
-    this.#timedMemory.add(-(timeSums.get(name)?.byteLength ?? 0))
+  #forgetSums({ timeSums, memory }: Namespace, name: string): void {
+    memory.add(-(timeSums.get(name)?.byteLength ?? 0))
     timeSums.delete(name)
   }
 
   /** Of the memory alone. */
-  #forgetParts({ parts }: Namespace, name: string): void {
+  #forgetParts({ parts, memory }: Namespace, name: string): void {
     const known = parts.get(name)
-    if (known !== undefined) this.#memory.add(-partsBytes(known))
+    if (known !== undefined) memory.add(-partsBytes(known))
   }
 
   /** Says all of a namespace, for a checkpoint. */

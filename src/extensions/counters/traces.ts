@@ -1,4 +1,3 @@
-import type { ByteAccount } from '../../base/byte-account.ts'
 import type { Int64 } from '../../base/int64.ts'
 import type { SystemNow } from '../../machine/system/system-machine.ts'
 import type { CounterEvent } from './counter-event.ts'
@@ -6,6 +5,7 @@ import { HistoryChanges } from './history/history-changes.ts'
 import type { Namespace } from './namespace.ts'
 import { PartChanges } from './parts/part-changes.ts'
 import { RecentChanges } from './recent/recent-changes.ts'
+import type { Reservations } from './reservations.ts'
 import type { Note, Union } from './sketches/sketch-changes.ts'
 import { TimedChanges, type Zones } from './timed-changes.ts'
 
@@ -25,24 +25,13 @@ export class Traces {
   readonly #history: HistoryChanges
   readonly #nowMs: number
 
-  /**
-   * `isDirect`: the changes come of requests, not of records. `memory`: for all but sums by time and `recentBytes`, which are left for the
-   * times of elements. `epoch`: of parts that begin now.
-   */
-  constructor(
-    zones: Zones,
-    memory: ByteAccount,
-    timedMemory: ByteAccount,
-    recentBytes: number,
-    now: SystemNow,
-    isDirect: boolean,
-    epoch: number,
-  ) {
+  /** `isDirect`: the changes come of requests, not of records. `epoch`: of parts that begin now. */
+  constructor(zones: Zones, memory: Reservations, now: SystemNow, isDirect: boolean, epoch: number) {
     this.parts = new PartChanges(epoch)
-    this.#timed = new TimedChanges(zones, now.wallMs, timedMemory.capacityBytes - timedMemory.usedBytes)
-    this.#recent = new RecentChanges(now.wallMs, recentBytes)
+    this.#timed = new TimedChanges(zones, now.wallMs, memory)
+    this.#recent = new RecentChanges(now.wallMs, memory)
     this.#nowMs = now.wallMs
-    this.#history = new HistoryChanges(now, isDirect, memory.capacityBytes - memory.usedBytes)
+    this.#history = new HistoryChanges(now, isDirect, memory)
   }
 
   /** `before`: the value that is added to; undefined: there was no counter. `atMs`: the time of the addition. */

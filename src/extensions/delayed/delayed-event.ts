@@ -16,6 +16,8 @@ export interface WaitingEvent {
   readonly kind: 'waiting'
   readonly room: PartitionId
   readonly topic: string
+  /** The topic's owner, who is charged for the memory. */
+  readonly user?: string
   /** The offset of each and when it is due, in turns, in order of the offsets. */
   readonly rows: readonly number[]
   /**
@@ -44,7 +46,7 @@ export type DelayedEvent = { readonly room: PartitionId } & (
 
 type PackedCopies = [topicId: Buffer, partition: number, ...steps: number[]]
 type PackedWaiting = [
-  topic: string,
+  topic: string | [topic: string, user: string],
   ids: (number | string)[],
   copies: PackedCopies | null,
   ...steps: number[],
@@ -54,7 +56,7 @@ const packr = new Packr({ useRecords: false })
 
 /**
  * The codec of the log. A value is a MessagePack array: the kind's number, the topic's id and the partition, then of `ended` (1) and
- * `deleted` (2) and `taken-back` (5) the offset, of `gone` (3) nothing, of `copied` (4) the copies, of `waiting` (0) the topic, the ids, the copies or null,
+ * `deleted` (2) and `taken-back` (5) the offset, of `gone` (3) nothing, of `copied` (4) the copies, of `waiting` (0) the topic (with its owner as a pair), the ids, the copies or null,
  * and offset and due time in turns, each less the one before. Copies are an array of their topic's id and partition, and of the offsets
  * in the same way.
  */
@@ -69,7 +71,8 @@ export const delayedCodec: EventCodec<DelayedEvent> = {
     switch (fields[0]) {
       case 0: {
         const [topic, ids, copies, ...steps] = fields.slice(3) as PackedWaiting
-        const event = { kind: 'waiting', room, topic, ids, rows: sums(steps) } as const
+        const names = typeof topic === 'string' ? { topic } : { topic: topic[0], user: topic[1] }
+        const event = { kind: 'waiting', room, ...names, ids, rows: sums(steps) } as const
         return copies === null ? event : { ...event, copies: copiesOf(copies) }
       }
       case 1:
@@ -92,7 +95,14 @@ function fieldsOf(event: DelayedEvent): readonly unknown[] {
   const id = idOf(event.room)
   switch (event.kind) {
     case 'waiting':
-      return [0, ...id, event.topic, event.ids, packedCopies(event.copies), ...steps(event.rows)]
+      return [
+        0,
+        ...id,
+        event.user === undefined ? event.topic : [event.topic, event.user],
+        event.ids,
+        packedCopies(event.copies),
+        ...steps(event.rows),
+      ]
     case 'ended':
       return [1, ...id, event.offset]
     case 'deleted':

@@ -71,7 +71,8 @@ export class LongWaits {
     const route = now.routeOf(COPIES_TOPIC, copy, SERVICE)
     if (typeof route === 'object') {
       const target = { topicId: route.topicId, partition: partitionOfKey(roomKey(room.id), MACHINE_COUNT) }
-      return { events: [], effects: [{ target, records: [copy] }] }
+      // Retention asks again for a copy that is skipped.
+      return now.isBlocked(target) ? NOTHING : { events: [], effects: [{ target, records: [copy] }] }
     }
     this.#agenda.add(now.wallMs + TOPIC_MS, -1 - id)
     return { ...NOTHING, missingTopic: { name: COPIES_TOPIC, actor: SERVICE } }

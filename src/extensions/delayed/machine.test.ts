@@ -21,7 +21,7 @@ function begun() {
   const machine = new DelayedMachine({ add: (...moment) => void moments.push(moment) })
   const wait = (rows: readonly number[], ids: readonly (number | string)[] = []) => {
     const part = { kind: 'waiting', room: ROOM, topic: 'orders.delay', rows, ids } as const
-    for (const event of machine.takeDigest([part])) machine.apply(event)
+    for (const event of machine.takeDigest([part], systemNow())) machine.apply(event)
   }
   const due = (index: number, now: SystemNow, record?: FoundRecord | null) => {
     const decision = machine.due(moments[index]![1], now, record)
@@ -44,7 +44,7 @@ function waitingIn(machine: DelayedMachine) {
 
 /** Whether a record waits under a name. The answer is in the log in any case: whoever has been replaced as the leader may not know better. */
 function isThere(machine: DelayedMachine, name: string): boolean {
-  const { events, replies } = machine.decide({ room: ROOM, name }, 1)
+  const { events, replies } = machine.decide({ room: ROOM, name }, 1, systemNow())
   expect(events).toHaveLength(1)
   const { reply } = replies![0]!
   return 'isCancelled' in reply && reply.isCancelled
@@ -86,29 +86,20 @@ describe('a machine of delayed records', () => {
     wait([1, 1_000, 2, 1_000], [1, 'tea', 2, 'cake'])
     wait([5, 3_000], [5, 'tea', 6, 'cake'])
     expect(waitingIn(machine)).toEqual({ count: 1, records: [{ name: 'tea', offset: 5, dueMs: 3_000 }] })
-    const { events, replies } = machine.decide({ room: ROOM, name: 'tea' }, 4)
+    const { events, replies } = machine.decide({ room: ROOM, name: 'tea' }, 4, systemNow())
     expect(replies).toEqual([{ ticket: 4, reply: { isCancelled: true } }])
     for (const event of events) machine.apply(event)
     expect(waitingIn(machine)).toEqual({ count: 0, records: [] })
-    expect(machine.decide({ room: ROOM, name: 'tea' }, 5).replies).toMatchObject([
+    expect(machine.decide({ room: ROOM, name: 'tea' }, 5, systemNow()).replies).toMatchObject([
       { reply: { isCancelled: false } },
     ])
-  })
-
-  it('is full when too much waits, and names count more', () => {
-    const part = { kind: 'waiting', room: ROOM, topic: 'orders.delay', rows: [1, 1_000, 2, 1_000] } as const
-    const machine = new DelayedMachine({ add: () => {} }, 6)
-    machine.apply({ ...part, ids: [] })
-    expect(machine.isFull()).toBe(false)
-    machine.apply({ ...part, ids: [1, 'tea'] })
-    expect(machine.isFull()).toBe(true)
   })
 
   it('takes a record without a name back by its place', () => {
     const { machine, wait } = begun()
     wait([1, 1_000, 2, 1_000])
     for (const name of ['3-7', '2-1', '3-01', 'x', '3']) expect(isThere(machine, name)).toBe(false)
-    expect(machine.decide({ room: ROOM, name: '3-2' }, 1).events).toEqual([
+    expect(machine.decide({ room: ROOM, name: '3-2' }, 1, systemNow()).events).toEqual([
       { kind: 'ended', room: ROOM, offset: 2 },
     ])
   })
@@ -286,7 +277,7 @@ describe('a record that waits for long', () => {
     const cursor = new RecordCursor(batch)
     while (cursor.next()) digest.add(cursor)
     expect(digest.partOf(3)).toBeUndefined()
-    for (const event of machine.takeDigest(digest.partOf(2)!)) machine.apply(event)
+    for (const event of machine.takeDigest(digest.partOf(2)!, systemNow())) machine.apply(event)
     expect([machine.neededFrom(ROOM, 0), machine.neededFrom(COPIES, 0)]).toEqual([
       Number.POSITIVE_INFINITY,
       7,

@@ -1,5 +1,6 @@
 import type { Uuid } from '../../base/uuid.ts'
 import type { Agenda } from '../../machine/moments/agenda.ts'
+import { type MemoryAccount, MemoryPool } from '../../machine/system/memory-account.ts'
 import type {
   Effect,
   FoundRecord,
@@ -11,6 +12,7 @@ import type {
 } from '../../machine/system/system-machine.ts'
 import type { SystemSample } from '../../machine/system/system-metric.ts'
 import type { RecordHeader } from '../../protocol/records.ts'
+import { BlockedRecords, type RetryCommand } from './blocked-records.ts'
 import { writtenRecord } from './copied-record.ts'
 import { DeadLetters } from './dead-letters.ts'
 import type { DelayedEvent } from './delayed-event.ts'
@@ -21,10 +23,12 @@ import { type Outcome, RoomTallies } from './room-tallies.ts'
 import { Rooms } from './rooms.ts'
 
 /** Takes back what waits under a name. */
-export interface CancelCommand {
+interface CancelCommand {
   readonly room: PartitionId
   readonly name: string
 }
+
+export type DelayedCommand = CancelCommand | RetryCommand
 
 /** Asks for what waits in a partition from an offset on; what lies before `startOffset` is deleted. */
 export interface WaitingQuery {
@@ -46,11 +50,9 @@ export type DelayedReply =
   | { readonly count: number; readonly records: readonly WaitingRecord[] }
   | { readonly isCancelled: boolean }
 
-type Decision = SystemDecision<CancelCommand, DelayedEvent, DelayedReply>
+type Decision = SystemDecision<DelayedCommand, DelayedEvent, DelayedReply>
 
 const NOTHING: Decision = { events: [] }
-/** Records that wait: some 200 MB of them. */
-const WEIGHT_MAX = 4_000_000
 /** The delay before a record is tried again if its owner has just lost a permission. */
 const DENIED_MS = 1_000
 
@@ -59,24 +61,27 @@ const DENIED_MS = 1_000
  * come.
  */
 export class DelayedMachine
-  implements SystemMachine<CancelCommand, DelayedEvent, DelayedReply, WaitingQuery>
+  implements SystemMachine<DelayedCommand, DelayedEvent, DelayedReply, WaitingQuery>
 {
   readonly #agenda: Agenda
   readonly #rooms = new Rooms()
   readonly #tallies = new RoomTallies()
   readonly #deadLetters = new DeadLetters()
   readonly #longWaits: LongWaits
-  readonly #weightMax: number
+  readonly #blocked: BlockedRecords
+  readonly #memory: MemoryPool
   #fired: { readonly ms: number; readonly header: RecordHeader } | null = null
 
-  /** `weightMax`: see `Rooms.weight`. */
-  constructor(agenda: Agenda, weightMax = WEIGHT_MAX) {
+  constructor(agenda: Agenda, memory = new MemoryPool()) {
     this.#agenda = agenda
-    this.#weightMax = weightMax
+    this.#memory = memory
+    this.#blocked = new BlockedRecords(agenda)
     this.#longWaits = new LongWaits(this.#rooms, agenda)
   }
 
-  decide({ room: id, name }: CancelCommand, ticket: number): Decision {
+  decide(command: DelayedCommand, ticket: number, now: SystemNow): Decision {
+    if ('blocked' in command) return { events: [], timers: this.#blocked.retry(command, now) }
+    const { room: id, name } = command
     const room = this.#rooms.get(id)
     const offset = room?.find(name) ?? null
     // Where nothing waits, an event that changes nothing: the answer is committed with it, and whoever has been replaced as the leader has none.
@@ -95,18 +100,25 @@ export class DelayedMachine
     return { count: room.countFrom(startOffset), records }
   }
 
-  isFull(): boolean {
-    return this.#rooms.weight >= this.#weightMax
+  /** Digests that only cancel or copy records are always taken. */
+  isFull(digest: unknown, user: string | null): boolean {
+    const [waiting] = (digest ?? []) as readonly DelayedEvent[]
+    if (waiting?.kind !== 'waiting' || waiting.rows.length === 0) return false
+    return this.#accountOf(waiting.topic, user).rejection(1) !== null
   }
 
-  takeDigest(digest: unknown): readonly DelayedEvent[] {
+  #accountOf(topic: string, user: string | null | undefined): MemoryAccount {
+    return this.#memory.of(user).resource(`delay topic ${topic}`)
+  }
+
+  takeDigest(digest: unknown, { principal: user }: SystemNow): readonly DelayedEvent[] {
     const [waiting, ...others] = digest as readonly DelayedEvent[]
     if (waiting?.kind !== 'waiting') return digest as readonly DelayedEvent[]
     const room = this.#rooms.get(waiting.room)
     for (let at = 1; at < waiting.ids.length; at += 2)
       if (room !== undefined && room.find(waiting.ids[at] as string) !== null)
         this.#tallies.ended(waiting.topic, 'replaced')
-    return [waiting, ...others]
+    return [user === null ? waiting : { ...waiting, user }, ...others]
   }
 
   recordFor(id: number): RecordReference | null {
@@ -169,11 +181,15 @@ export class DelayedMachine
     }
     const route = record.isTooLarge === true ? 'too-large' : routed
     if (typeof route === 'object') {
+      const timers = this.#blocked.postpone(id, route, now)
+      if (timers !== null) return { events: [], timers }
       this.#tallies.late(room.topic, now.wallMs - dueMs)
       const effects = [{ target: route, records: [delivered] }]
       return { events: [this.#ended(room, offset, 'delivered')], effects }
     }
     const effect = this.#deadLetters.effectOf(record, room.id, place, reasonOf(route, target), now)
+    const timers = effect === null ? null : this.#blocked.postpone(id, effect.target, now)
+    if (timers !== null) return { events: [], timers }
     if (effect !== null) return { events: [this.#ended(room, offset, 'dead-lettered')], effects: [effect] }
     this.#agenda.add(now.wallMs + this.#deadLetters.againMs(room.topic, now), id)
     return { ...NOTHING, missingTopic: this.#deadLetters.missingTopic(room.id, room.topic, now) }
@@ -218,6 +234,7 @@ export class DelayedMachine
       const room = this.#rooms.open(event.room, event.topic)
       room.wait(event, (offset, dueMs) => this.#agenda.add(dueMs, this.#rooms.momentId(room, offset)))
       if (event.copies !== undefined) this.#rooms.copied(room, event.copies)
+      room.charge(this.#accountOf(event.topic, event.user))
       return
     }
     const room = this.#rooms.get(event.room)
@@ -230,6 +247,7 @@ export class DelayedMachine
       this.#rooms.forget(event.room)
       this.#tallies.forget(room.topic)
     }
+    room.charge()
   }
 
   *checkpoint(): Generator<DelayedEvent, void, undefined> {

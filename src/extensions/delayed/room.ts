@@ -1,3 +1,5 @@
+import { textBytes } from '../../base/byte-account.ts'
+import type { MemoryAccount } from '../../machine/system/memory-account.ts'
 import type { PartitionId } from '../../machine/system/system-machine.ts'
 import type { Copies, WaitingEvent } from './delayed-event.ts'
 import { OffsetTable } from './offset-table.ts'
@@ -7,6 +9,11 @@ import { roomKey } from './waiting-digest.ts'
 const SAID_MAX = 1_000
 /** Records that are ended at a time: some milliseconds of work. */
 export const ENDED_MAX = 2_000
+/** The memory of a partition without records, of a record and its timer, of a record's copy, and of a `schedule-id` without its text. */
+const ROOM_BYTES = 2_000
+const RECORD_BYTES = 48
+const COPY_BYTES = 48
+const NAME_BYTES = 130
 
 /**
  * A partition of a waiting room: the records that wait there, by their offsets and by the names that they have brought. Of some there is a
@@ -26,6 +33,10 @@ export class Room {
   readonly #copies: OffsetTable
   readonly #offsets = new Map<string, number>()
   readonly #names = new Map<number, string>()
+  #nameBytes = 0
+  /** The account of the topic, and the bytes that it is charged for this partition. */
+  #account: MemoryAccount | null = null
+  #chargedBytes = 0
 
   constructor(id: PartitionId, topic: string, copies: OffsetTable) {
     this.id = id
@@ -38,8 +49,16 @@ export class Room {
     return this.rows.count + this.#copied.count
   }
 
-  get nameCount(): number {
-    return this.#names.size
+  /** Updates the account after a change. `account`: moves the charge there; null releases it. */
+  charge(account = this.#account): void {
+    const bytes = ROOM_BYTES + RECORD_BYTES * this.count + COPY_BYTES * this.#copied.count + this.#nameBytes
+    if (account === this.#account) account?.add(bytes - this.#chargedBytes)
+    else {
+      account?.add(bytes)
+      this.#account?.add(-this.#chargedBytes)
+    }
+    this.#account = account
+    this.#chargedBytes = bytes
   }
 
   /** Infinity: there is none. */
@@ -103,6 +122,7 @@ export class Room {
     if (this.dueMsOf(offset) === null) return
     this.#offsets.set(name, offset)
     this.#names.set(offset, name)
+    this.#nameBytes += NAME_BYTES + textBytes(name)
   }
 
   /** There is a copy of a record, which may have had another one. */
@@ -131,6 +151,7 @@ export class Room {
     const name = this.#names.get(offset)
     if (name === undefined) return
     this.#names.delete(offset)
+    this.#nameBytes -= NAME_BYTES + textBytes(name)
     this.#offsets.delete(name)
   }
 
@@ -151,6 +172,7 @@ export class Room {
   }
 
   clear(): void {
+    this.charge(null)
     const copies = this.#copyOffsets.from(0, this.#copyOffsets.count)
     for (let at = 0; at < copies.length; at += 2) this.#copies.delete(copies[at + 1]!)
     for (const part of [this.rows, this.#copied, this.#copyOffsets, this.#names, this.#offsets]) part.clear()
@@ -185,7 +207,8 @@ export class Room {
       from = rows.at(-2)! + 1
       const offsets = this.#copiedOf(rows)
       const copies = offsets.length === 0 ? {} : { copies: { id: copiesId!, offsets } }
-      yield { kind: 'waiting', room: this.id, topic: this.topic, rows, ids, ...copies }
+      const user = this.#account?.user || undefined
+      yield { kind: 'waiting', room: this.id, topic: this.topic, ...(user && { user }), rows, ids, ...copies }
     }
   }
 

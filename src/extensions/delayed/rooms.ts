@@ -63,13 +63,6 @@ export class Rooms {
       room.copied(offsets[at]!, offsets[at + 1]!, this.momentId(room, offsets[at]!))
   }
 
-  /** The number of all that waits, where a name counts as four records more: so much memory does it take. */
-  get weight(): number {
-    let weight = 0
-    for (const { count, nameCount } of this.#rooms.values()) weight += count + 4 * nameCount
-    return weight
-  }
-
   /** The records in a source that are still needed, by their offsets: what waits there, or has its copy there. */
   neededOf(source: PartitionId): OffsetTable | undefined {
     const { copiesId } = this

@@ -5,13 +5,13 @@ import type { SourceTopic } from '../../machine/system/source-topics.ts'
 import type { RoutePort } from '../../machine/system/system.ts'
 import type { PartitionId } from '../../machine/system/system-machine.ts'
 import { COPIES_TOPIC } from './copied-record.ts'
-import type { CancelCommand, DelayedReply, WaitingQuery } from './machine.ts'
+import type { DelayedCommand, DelayedReply, WaitingQuery } from './machine.ts'
 import { problem } from './problem.ts'
 import { DOCS } from './route-docs.ts'
 import { CANCELLED, LIST_QUERY, RECORD_PARAMETERS, TOPIC_PARAMETER, WAITING_PAGE } from './shapes.ts'
 import { roomKey } from './waiting-digest.ts'
 
-type DelayedPort = RoutePort<CancelCommand, DelayedReply, WaitingQuery>
+type DelayedPort = RoutePort<DelayedCommand, DelayedReply, WaitingQuery>
 type WaitingPart = Extract<DelayedReply, { readonly count: number }>
 
 /** The HTTP routes of delayed records; see docs/guides/delayed-records.md. */

@@ -5,7 +5,7 @@ import { COPIES_TOPIC, CopiesDigest } from './copied-record.ts'
 import { type DelayedEvent, delayedCodec } from './delayed-event.ts'
 import { DELAYED_METRICS } from './delayed-metrics.ts'
 import { MACHINE_COUNT } from './long-waits.ts'
-import { type CancelCommand, DelayedMachine, type DelayedReply, type WaitingQuery } from './machine.ts'
+import { type DelayedCommand, DelayedMachine, type DelayedReply, type WaitingQuery } from './machine.ts'
 import { delayedRoutes } from './routes.ts'
 import { roomKey, WaitingDigest } from './waiting-digest.ts'
 
@@ -13,11 +13,12 @@ import { roomKey, WaitingDigest } from './waiting-digest.ts'
 const DELIVERY_HEADERS_BYTES_MAX = 4_096
 
 /** Delayed records: what is in a topic with `delayed.target` is delivered there in its time. See docs/guides/delayed-records.md. */
-export const delayed = defineSystem<CancelCommand, DelayedEvent, DelayedReply, WaitingQuery>({
+export const delayed = defineSystem<DelayedCommand, DelayedEvent, DelayedReply, WaitingQuery>({
   name: 'delayed',
   partitionCount: MACHINE_COUNT,
   codec: delayedCodec,
-  begin: (agenda) => new DelayedMachine(agenda),
+  memorySplit: { responses: 3, outbox: 20 },
+  begin: (agenda, _leastToken, { state }) => new DelayedMachine(agenda, state),
   metrics: DELAYED_METRICS,
   routes: delayedRoutes,
   sources: {

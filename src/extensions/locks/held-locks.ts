@@ -1,5 +1,6 @@
 import { StateMap } from '../../machine/state-map.ts'
-import type { Grant } from './lock-command.ts'
+import type { MemoryPool } from '../../machine/system/memory-account.ts'
+import { askBytes, type Grant } from './lock-command.ts'
 
 /** The events of locks. Each sets a whole value. */
 export type LockEvent =
@@ -14,7 +15,12 @@ export class HeldLocks {
   readonly #grants = new StateMap<number, Grant>()
   /** Each by their tokens, and none empty. */
   readonly #byName = new Map<string, Grant[]>()
+  readonly #memory: MemoryPool
   #lastToken = 0
+
+  constructor(memory: MemoryPool) {
+    this.#memory = memory
+  }
 
   /** The last token that was given to anybody. */
   get lastToken(): number {
@@ -49,6 +55,7 @@ export class HeldLocks {
       const grant = this.#grants.get(event.token)
       if (grant === undefined) return
       this.#grants.delete(event.token)
+      this.#memory.of(grant.user).add(-askBytes(grant))
       const grants = this.#byName.get(grant.name)!
       grants.splice(grants.indexOf(grant), 1)
       if (grants.length === 0) this.#byName.delete(grant.name)
@@ -64,6 +71,8 @@ export class HeldLocks {
     const { name, token } = grant
     const known = this.#grants.get(token)
     const grants = this.#byName.get(name) ?? []
+    if (known !== undefined) this.#memory.of(known.user).add(-askBytes(known))
+    this.#memory.of(grant.user).add(askBytes(grant))
     this.#grants.set(token, grant)
     this.#byName.set(name, grants)
     if (known !== undefined) {

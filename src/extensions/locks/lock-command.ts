@@ -1,3 +1,4 @@
+import { textBytes } from '../../base/byte-account.ts'
 import type { LockTokens } from '../../base/fence.ts'
 import type { Page } from '../../base/first-names.ts'
 
@@ -8,6 +9,8 @@ export interface Ask {
   readonly id: string
   /** How often it has come before, as far as its broker has asked again; absent: 0. */
   readonly attempt?: number
+  /** The user that is charged for the memory of the grant or waiter. Set by the machine. */
+  readonly user?: string
   readonly owner: string
   /** The words of the owner for others. */
   readonly data: string
@@ -66,8 +69,8 @@ export type LockReply =
   | { readonly kind: 'waiting' }
   /** To `acquire`: others hold the lock. */
   | { readonly kind: 'busy'; readonly lock: LockState }
-  /** To `acquire`: there is no room for more locks, or for more that wait for this one. */
-  | { readonly kind: 'too-many'; readonly what: 'locks' | 'waiters' }
+  /** To `acquire`: the limit that `detail` names was reached. */
+  | { readonly kind: 'too-many'; readonly detail: string }
   /** To `release`, and to a request that was taken back. */
   | { readonly kind: 'released' }
   /** To `renew` and `release`: the lock is not held by that token, or not any more. */
@@ -78,6 +81,11 @@ export type LockReply =
   | { readonly kind: 'tokens'; readonly tokens: LockTokens }
   /** To `list`: those that are held. */
   | { readonly kind: 'locks'; readonly locks: readonly LockState[] }
+
+/** The memory of a grant or a waiter, including its timer. */
+export function askBytes({ name, owner, data }: Ask): number {
+  return 1_000 + name.length + textBytes(owner) + textBytes(data)
+}
 
 /** A text that is another whenever others hold the lock. */
 export function holdersKey(holders: readonly Grant[]): string {

@@ -1,3 +1,4 @@
+import type { Principal } from '../../base/access.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { LockTokens } from '../../base/fence.ts'
 import { FirstNames, type Page } from '../../base/first-names.ts'
@@ -37,22 +38,28 @@ export class Locks {
     return this.#port.submit(command.name, command, request)
   }
 
+  /** Acquires a lock without waiting. */
+  async tryAcquire(asked: Omit<Ask, 'id'>, principal: Principal): Promise<LockReply | Refused> {
+    const { environment } = this.#port
+    if (environment === null) return { refused: 'loading' }
+    const ask: Ask = { ...asked, id: this.#newId(environment) }
+    return this.#orWithdraw(ask, environment, () =>
+      this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs: 0 }, { principal }),
+    )
+  }
+
   /**
    * Asks for a lock, and waits for it. Where the client goes meanwhile, nothing is left of its request. Who waits does so by an HTTP
    * request.
    */
-  async acquire(
-    asked: Omit<Ask, 'id'>,
-    waitMs: number,
-    request: HttpRequest | null,
-  ): Promise<LockReply | Refused> {
+  async acquire(asked: Omit<Ask, 'id'>, waitMs: number, request: HttpRequest): Promise<LockReply | Refused> {
     const { environment } = this.#port
     if (environment === null) return { refused: 'loading' }
     const ask: Ask = { ...asked, id: this.#newId(environment) }
     // A client with an Idempotency-Key comes back for the answer.
-    if (request?.idempotency !== undefined)
+    if (request.idempotency !== undefined)
       return this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs }, request)
-    if (waitMs === 0 || request === null)
+    if (waitMs === 0)
       return this.#orWithdraw(ask, environment, () =>
         this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs }, request),
       )

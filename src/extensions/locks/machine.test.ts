@@ -4,7 +4,7 @@ import { systemNow } from '../../../test/support/system-now.ts'
 import { ManualEnvironment, type Timer } from '../../base/environment.ts'
 import type { LockEvent } from './held-locks.ts'
 import type { Ask, LockCommand, LockReply } from './lock-command.ts'
-import { GRANTS_MAX, LockMachine, UNANSWERED_MS_MAX, WAITERS_MAX } from './machine.ts'
+import { LockMachine, UNANSWERED_MS_MAX, WAITERS_MAX } from './machine.ts'
 
 type Kind<Name extends LockReply['kind']> = Extract<LockReply, { kind: Name }>
 
@@ -258,18 +258,13 @@ describe('a request for a lock', () => {
     expect(rig.owners()).toEqual(['bob'])
   })
 
-  it('is refused where there are too many locks, or too many that wait', () => {
+  it('is refused where too many wait', () => {
     const rig = new Rig()
-    const grant = { owner: 'ann', data: '', limit: 1, ttlMs: 1_000, delayMs: 0 }
-    for (let token = 1; token <= GRANTS_MAX; token++)
-      rig.machine.apply({ kind: 'granted', grant: { ...grant, name: `n${token}`, id: `${token}`, token } })
-    rig.machine.resume(systemNow())
-    const one = rig.acquire('bob')
-    expect(rig.answers[one]).toEqual({ kind: 'too-many', what: 'locks' })
+    rig.acquire('ann', { name: 'n1' })
     for (let index = 0; index < WAITERS_MAX; index++)
       rig.acquire('cid', { ...wait, name: 'n1', id: `w${index}` })
     const other = rig.acquire('bob', { ...wait, name: 'n1' })
-    expect(rig.answers[other]).toEqual({ kind: 'too-many', what: 'waiters' })
+    expect(rig.answers[other]).toEqual({ kind: 'too-many', detail: expect.stringContaining('1000 requests') })
   })
 })
 

@@ -1,10 +1,12 @@
 import { FirstNames } from '../../base/first-names.ts'
 import type { TicketReply, TimerChange } from '../../machine/machine.ts'
+import { MemoryPool } from '../../machine/system/memory-account.ts'
 import type { SystemDecision, SystemMachine, SystemNow } from '../../machine/system/system-machine.ts'
 import type { SystemSample } from '../../machine/system/system-metric.ts'
 import { HeldLocks, type LockEvent } from './held-locks.ts'
 import {
   type Ask,
+  askBytes,
   type Grant,
   type Held,
   holdersKey,
@@ -17,8 +19,7 @@ import type { LockCounts } from './lock-metrics.ts'
 import { countOf } from './lock-metrics.ts'
 import { type Waiter, WaitingLists } from './waiting-list.ts'
 
-/** The most grants of one machine, and the most requests that wait for one lock. */
-export const GRANTS_MAX = 10_000
+/** The most requests that wait for one lock. Its queue is searched linearly. */
 export const WAITERS_MAX = 1_000
 /** The longest that a request is kept without an answer: brokers that ask each other do not wait for ever. */
 export const UNANSWERED_MS_MAX = 10_000
@@ -41,22 +42,31 @@ interface Draft {
  * another one begins to count anew, so that no grant ends early. Who waits is in memory.
  */
 export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockReply, LockQuery> {
-  readonly #held = new HeldLocks()
-  readonly #waiting = new WaitingLists()
+  readonly #held: HeldLocks
+  readonly #waiting: WaitingLists
+  readonly #memory: MemoryPool
   /** The times at which grants end that are not renewed, by token; monotonic. */
   readonly #endsMs = new Map<number, number>()
   /** The tickets of those who watch a lock. */
   readonly #watching = new Map<string, Set<number>>()
   readonly #counts = { grants: 0, expired: 0 }
 
-  constructor(leastToken = 0) {
+  constructor(leastToken = 0, memory = new MemoryPool()) {
+    this.#memory = memory
+    this.#held = new HeldLocks(memory)
+    this.#waiting = new WaitingLists(memory)
     this.#held.apply({ kind: 'counted', token: leastToken })
   }
 
   decide(command: LockCommand, ticket: number, now: SystemNow): Decision {
     switch (command.kind) {
       case 'acquire':
-        return this.#acquire(command.ask, command.waitMs, ticket, now)
+        return this.#acquire(
+          now.principal === null ? command.ask : { ...command.ask, user: now.principal },
+          command.waitMs,
+          ticket,
+          now,
+        )
       case 'renew': {
         const grant = this.#held.get(command.name, command.token)
         return grant === undefined ? this.#certain(ticket, { kind: 'lost' }) : this.#renew(grant, ticket, now)
@@ -126,11 +136,13 @@ export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockRe
     if (waiter === undefined) {
       const isFree =
         this.#waiting.of(name).length === 0 && holders.length < Math.min(ask.limit, leastOf(holders))
-      if (isFree && this.#held.count >= GRANTS_MAX) return answer(ticket, { kind: 'too-many', what: 'locks' })
       if (!isFree && waitMs === 0)
         return this.#certain(ticket, { kind: 'busy', lock: this.#state(name, holders, now) })
-      if (!isFree && this.#waiting.of(name).length >= WAITERS_MAX)
-        return answer(ticket, { kind: 'too-many', what: 'waiters' })
+      const detail =
+        this.#waiting.of(name).length >= WAITERS_MAX
+          ? `the maximum of ${WAITERS_MAX} requests are already waiting for it`
+          : this.#memory.of(ask.user).rejection(askBytes(ask))
+      if (detail !== null) return answer(ticket, { kind: 'too-many', detail })
     }
     this.#waiting.put({
       ask: withAttemptOf(ask, waiter?.ask ?? ask),

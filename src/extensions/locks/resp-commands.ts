@@ -15,7 +15,6 @@ const TTL_FAULT = respError(
 const OWNER_FAULT = respError(`ERR the lock owner must be at most ${OWNER_MAX} characters`)
 const TOKEN_FAULT = respError('ERR token must be the fencing token returned by LOCK.ACQUIRE')
 const USING = (call: RespCall) => [{ operation: 'write', type: 'lock', name: call.text(0) } as const]
-const FULL = respError('OOM the maximum number of held locks has been reached')
 
 const REFUSALS = respRefusals('locks', 'the lock service is overloaded with requests', 'applied')
 
@@ -41,7 +40,7 @@ export function lockCommands(locks: Locks): readonly RespCommand[] {
         if (ttlMs === null || ttlMs < TTL_MS_MIN || ttlMs > DAY_MS) return TTL_FAULT
         if (owner.length > OWNER_MAX) return OWNER_FAULT
         const asked = { name, owner, data: '', limit: 1, ttlMs, delayMs: 0 }
-        return tokenOf(await locks.acquire(asked, 0, null))
+        return tokenOf(await locks.tryAcquire(asked, call.principal))
       },
     },
     {
@@ -65,5 +64,5 @@ export function lockCommands(locks: Locks): readonly RespCommand[] {
 function tokenOf(reply: LockReply | Refused): RespLine | number | null {
   if (isRefused(reply)) return REFUSALS[reply.refused]
   if (reply.kind === 'held') return reply.held.token
-  return reply.kind === 'too-many' ? FULL : null
+  return reply.kind === 'too-many' ? respError(`OOM ${reply.detail}`) : null
 }

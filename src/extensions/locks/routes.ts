@@ -157,12 +157,7 @@ function answerOf(name: string, reply: LockReply | Refused): HttpAnswer {
       })
     }
     case 'too-many':
-      return problem(
-        'too-many-locks',
-        reply.what === 'locks'
-          ? `cannot acquire lock ${name}: the maximum number of held locks has been reached`
-          : `cannot wait for lock ${name}: too many requests are already waiting`,
-      )
+      return problem('too-many-locks', `cannot acquire lock ${name}: ${reply.detail}`)
     case 'lost':
       return problem(
         'lock-lost',

@@ -13,7 +13,8 @@ export const locks = defineSystem<LockCommand, LockEvent, LockReply, LockQuery>(
   name: 'locks',
   partitionCount: MACHINE_COUNT,
   codec: packedEvents(),
-  begin: (_agenda, leastToken) => new LockMachine(leastToken),
+  memorySplit: { responses: 30, outbox: 0 },
+  begin: (_agenda, leastToken, { state }) => new LockMachine(leastToken, state),
   withdrawalOf: (command) =>
     command.kind === 'acquire'
       ? { kind: 'leave', name: command.ask.name, id: command.ask.id, attempt: command.ask.attempt ?? 0 }

@@ -1,4 +1,5 @@
-import type { Ask } from './lock-command.ts'
+import type { MemoryPool } from '../../machine/system/memory-account.ts'
+import { type Ask, askBytes } from './lock-command.ts'
 
 /** A request that waits for a lock. */
 export interface Waiter {
@@ -12,7 +13,12 @@ export interface Waiter {
 /** The requests that wait for each lock, in the order in which they came. In memory only: a new leader is asked again. */
 export class WaitingLists {
   readonly #lists = new Map<string, Waiter[]>()
+  readonly #memory: MemoryPool
   #count = 0
+
+  constructor(memory: MemoryPool) {
+    this.#memory = memory
+  }
 
   /** All that wait for any lock. */
   get count(): number {
@@ -32,7 +38,9 @@ export class WaitingLists {
     const { name, id } = waiter.ask
     const list = this.#lists.get(name) ?? []
     const index = list.findIndex(({ ask }) => ask.id === id)
+    this.#charge(waiter, 1)
     if (index >= 0) {
+      this.#charge(list[index]!, -1)
       list[index] = waiter
       return
     }
@@ -43,11 +51,16 @@ export class WaitingLists {
 
   remove({ ask: { name, id } }: Waiter): void {
     const list = this.#lists.get(name)!
-    list.splice(
+    const [removed] = list.splice(
       list.findIndex(({ ask }) => ask.id === id),
       1,
     )
+    this.#charge(removed!, -1)
     this.#count--
     if (list.length === 0) this.#lists.delete(name)
+  }
+
+  #charge({ ask }: Waiter, sign: 1 | -1): void {
+    this.#memory.of(ask.user).add(sign * askBytes(ask))
   }
 }

@@ -1,4 +1,4 @@
-import { ByteAccount } from '../../base/byte-account.ts'
+import type { ByteAccount } from '../../base/byte-account.ts'
 import type { Owner } from '../../base/owner.ts'
 import { KEYS_DEFAULT } from '../../base/rate/definition.ts'
 import { hashSecret } from '../../base/rate/key-hash.ts'
@@ -37,13 +37,11 @@ export interface GivenSlice {
   readonly lifeMs: number
 }
 
-/** The memory that a limit has however much others have taken: a thousand keys and more, of a bucket or fixed window. */
-const OWN_BYTES = 128 * 1024
 /** The time that a broker has to say what became of a slice, once that is over. */
 const TELL_MS = 1_000
 
 /** A limit as its machine holds it, and what is counted about it. */
-export class HeldLimit implements AskedLimit {
+export class HeldLimit<Memory extends ByteAccount = ByteAccount> implements AskedLimit {
   rule: Rule
   owner: Owner | undefined
   readonly secret: number
@@ -53,23 +51,23 @@ export class HeldLimit implements AskedLimit {
   slotCount: number
   readonly keyed: KeyedLimit
   readonly topKeys: TopKeys
-  readonly #account: ByteAccount
+  readonly memory: Memory
   readonly #tell: Tell
   #matcher: Matcher
   /** null: no broker has had one. */
   #slices: Slices | null = null
   readonly #counts = { allowed: 0, near: 0, rejected: 0, shadow: 0 }
 
-  constructor(rule: Rule, secret: number, memory: ByteAccount, tell: Tell, since = 0, slotCount = 0) {
+  constructor(rule: Rule, secret: number, memory: Memory, tell: Tell, since = 0, slotCount = 0) {
     this.rule = rule
     this.since = since
     this.slotCount = slotCountOf(rule, slotCount)
     this.#tell = tell
     this.secret = secret
-    this.#account = new ByteAccount(Number.POSITIVE_INFINITY, memory, OWN_BYTES)
-    const room = { keysMax: rule.keys ?? KEYS_DEFAULT, secret: hashSecret(secret), account: this.#account }
+    this.memory = memory
+    const room = { keysMax: rule.keys ?? KEYS_DEFAULT, secret: hashSecret(secret), account: memory }
     this.keyed = new KeyedLimit(meterOfRule(rule, this.slotCount), room)
-    this.topKeys = new TopKeys(this.#account)
+    this.topKeys = new TopKeys(memory)
     this.#matcher = new Matcher(rule.match)
   }
 
@@ -88,7 +86,7 @@ export class HeldLimit implements AskedLimit {
 
   /** Gives back its memory. */
   close(): void {
-    this.#account.clear()
+    this.memory.clear()
   }
 
   get size(): number {
@@ -171,8 +169,8 @@ export class HeldLimit implements AskedLimit {
    * has used, which is charged then. null: there is nothing to give, or too little.
    */
   give(id: number, key: string, wanted: number, holds: number, nowMs: number): GivenSlice | null {
-    this.#slices ??= new Slices()
-    if (this.waitMs(key, 1, null, nowMs) > 0 || this.#slices.isFull) return null
+    this.#slices ??= new Slices(this.memory)
+    if (this.waitMs(key, 1, null, nowMs) > 0 || this.#slices.isFull(key)) return null
     const { remaining } = this.verdict(key, 0, null, nowMs)
     const amount = Math.min(wanted, remaining, sliceMaxOf(this.size) - holds)
     if (amount <= 0) return null

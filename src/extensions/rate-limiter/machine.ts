@@ -1,10 +1,10 @@
-import { ByteAccount } from '../../base/byte-account.ts'
 import type { Owner } from '../../base/owner.ts'
 import type { KeptRow } from '../../base/rate/keyed-limit.ts'
 import { SteadyClock } from '../../base/rate/steady-clock.ts'
 import { type VersionCondition, versionFault } from '../../base/version-condition.ts'
 import type { TimerChange } from '../../machine/machine.ts'
 import { StateMap } from '../../machine/state-map.ts'
+import { MemoryPool } from '../../machine/system/memory-account.ts'
 import type { DefinitionStatus, DenialOf } from '../../machine/system/service-access.ts'
 import type { SystemDecision, SystemMachine, SystemNow } from '../../machine/system/system-machine.ts'
 import type { SystemSample } from '../../machine/system/system-metric.ts'
@@ -16,6 +16,7 @@ import type { KeyUse } from './frequent-keys.ts'
 import { HeldLimit, type LimitCounts, type Tell } from './held-limit.ts'
 import type { LimitCheck } from './limit-check.ts'
 import { LimitEvents } from './limit-events.ts'
+import { LimitMemory } from './limit-memory.ts'
 import { countOf } from './limit-metrics.ts'
 import { type Rule, rightsOfRule } from './rule.ts'
 import { versionOf } from './rule-version.ts'
@@ -76,8 +77,8 @@ export type LimiterEvent = { readonly domain: string; readonly name: string } & 
       readonly owner?: Owner | undefined
     }
   | { readonly kind: 'deleted' }
-  /** The use of some keys, as it was at the time of the event. */
-  | { readonly kind: 'use'; readonly rows: readonly KeptRow[] }
+  /** The use of some keys, as it was at the time of the event. `bytes`: see `LimitMemory.restoredBytes`. */
+  | { readonly kind: 'use'; readonly rows: readonly KeptRow[]; readonly bytes?: number }
 )
 
 /** A limit, and what is counted about it. */
@@ -105,6 +106,7 @@ export type LimiterReply =
   /** To `top`; null: there is no such limit. */
   | { readonly top: TopList | null }
 
+type Limit = HeldLimit<LimitMemory>
 type Decision = SystemDecision<LimiterCommand, LimiterEvent, LimiterReply>
 
 /** The time after which use is on the disk: a crash forgets no more than that. */
@@ -121,18 +123,18 @@ const EVENT_BYTES_MAX = 64 * 1024
 /** The work of looking at a key while the log begins anew, beside its numbers, and the most between two pauses. */
 const ROW_WORK = 16
 const PORTION_WORK_MAX = 32_000
+/** The most limits of one domain, because a descriptor is matched against all of them. */
 const LIMITS_MAX = 1_000
-const MEMORY_BYTES_MAX = 128 * 1024 * 1024
 
 /**
  * The limits of some domains. Which limits there are is in the log before it is answered. What was used of them is counted in memory, so
  * that a check costs no disk, and written down once in a second.
  */
 export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEvent, LimiterReply> {
-  readonly #domains = new StateMap<string, StateMap<string, HeldLimit>>()
+  readonly #domains = new StateMap<string, StateMap<string, Limit>>()
   /** By domain. Built for the first check after a change. */
   readonly #imported = new Map<string, ImportedLimits>()
-  readonly #memory = new ByteAccount(MEMORY_BYTES_MAX)
+  readonly #memory: MemoryPool
   readonly #clock = new SteadyClock()
   #nowMs = 0
   /** Whether the timer is set by which use is written down. */
@@ -142,11 +144,14 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
   #isTelling = false
   /** Counts the limits whose use was written down. */
   #syncFrom = 0
-  #limitCount = 0
   readonly #exchanges = new Exchanges()
   /** Tells this life of the machine from others, and counts the changes of limits in it. */
   #life: string | null = null
   #changeCount = 0
+
+  constructor(memory = new MemoryPool()) {
+    this.#memory = memory
+  }
 
   decide(command: LimiterCommand, ticket: number, now: SystemNow): Decision {
     this.#nowMs = this.#clock.read(now.wallMs, now.monotonicMs)
@@ -196,7 +201,8 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
       case 'set': {
         const { rule, owner } = command
         const limits = this.#states(domain, rule.name, now)
-        if (limits.length === 0 && this.#limitCount >= LIMITS_MAX) return tooMany(ticket)
+        const tooMany = this.#rejection(domain, rule, owner)
+        if (tooMany !== null) return { events: [], replies: [{ ticket, reply: { tooMany } }] }
         const before = this.#domains.get(domain)?.get(rule.name)
         const isConverted = before?.needsConversion(rule) === true
         if (isConverted && !before.keyed.canConvert)
@@ -222,6 +228,17 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
     return { events: [], timers: isConverting ? this.#timersOfUse('') : [] }
   }
 
+  /** Returns why a limit cannot be saved, or null if it is within all limits. */
+  #rejection(domain: string, rule: Rule, owner: Owner | undefined): string | null {
+    const limits = this.#domains.get(domain) ?? NO_LIMITS
+    const known = limits.get(rule.name)?.memory
+    const reason =
+      known === undefined && limits.size >= LIMITS_MAX
+        ? `domain ${domain} has the maximum of ${LIMITS_MAX} rate limits`
+        : (known ?? new LimitMemory(this.#memory, domain, rule.name)).rejection(rule, owner)
+    return reason === null ? null : `cannot save the rate limit: ${reason}: delete unused limits`
+  }
+
   #versionFault(command: LimiterCommand): string | null {
     if ((command.kind !== 'set' && command.kind !== 'delete') || command.condition === undefined) return null
     const name = command.kind === 'set' ? command.rule.name : command.name
@@ -239,13 +256,15 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
     }
     switch (event.kind) {
       case 'use':
-        for (const row of event.rows) limit?.keyed.restore(row)
+        if (limit === undefined) return
+        limit.memory.restoredBytes = event.bytes
+        for (const row of event.rows) limit.keyed.restore(row)
+        limit.memory.restoredBytes = undefined
         return
       case 'deleted':
         if (limit === undefined) return
         limit.close()
         limits!.delete(name)
-        this.#limitCount--
         if (limits!.size === 0) this.#domains.delete(domain)
         return
       case 'rule': {
@@ -254,15 +273,18 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         if (limit !== undefined && (atMs !== undefined || !limit.needsConversion(rule))) {
           limit.change(rule, atMs ?? 0, slotCount)
           limit.owner = event.owner
+          limit.memory.define(rule, event.owner)
           return
         }
-        const others = limits ?? new StateMap<string, HeldLimit>()
+        const others = limits ?? new StateMap<string, Limit>()
         if (limits === undefined) this.#domains.set(domain, others)
-        if (limit === undefined) this.#limitCount++
-        else limit.close()
+        limit?.close()
         const tell: Tell = (topic, key, notable, count) =>
           this.#events.add({ topic, owner: held.owner, domain, limit: name, key }, notable, count)
-        const held = new HeldLimit(rule, secret, this.#memory, tell, this.#changeCount, slotCount)
+        const memory = new LimitMemory(this.#memory, domain, name)
+        memory.define(rule, event.owner)
+        memory.isConverting = () => held.keyed.isConverting
+        const held = new HeldLimit(rule, secret, memory, tell, this.#changeCount, slotCount)
         held.owner = event.owner
         others.set(name, held)
       }
@@ -284,7 +306,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         }
         // Another limit may take its name meanwhile.
         for (const rows of this.#portions(limit, () => limits.get(name) === limit))
-          yield rows === null ? null : { kind: 'use', domain, name, rows }
+          yield rows === null ? null : { kind: 'use', domain, name, rows, bytes: limit.memory.usedBytes }
       }
   }
 
@@ -373,7 +395,8 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
     const { asked, ticket = ownTicket } = command
     const limit = this.#domains.get(domain)?.get(THROTTLE_RULE.name)
     if (limit === undefined || !keepsThrottles(limit)) {
-      if (limit === undefined && this.#limitCount >= LIMITS_MAX) return tooMany(ticket)
+      const tooMany = limit === undefined ? this.#rejection(domain, THROTTLE_RULE, undefined) : null
+      if (tooMany !== null) return { events: [], replies: [{ ticket, reply: { tooMany } }] }
       const rule = { kind: 'rule', rule: THROTTLE_RULE, secret: now.random() } as const
       return {
         events: [{ ...rule, domain, name: THROTTLE_RULE.name }],
@@ -423,7 +446,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
     let left = SYNC_BYTES_MAX
     let isAll = true
     for (let count = 0; count < all.length && isAll; count++) {
-      const { domain, name, keyed } = all[this.#syncFrom++ % all.length]!
+      const { domain, name, keyed, memory } = all[this.#syncFrom++ % all.length]!
       const rows: KeptRow[] = []
       isAll = keyed.takeChanged((row) => {
         rows.push(row)
@@ -431,7 +454,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
         left -= bytesOf(row) + keyed.width
         return left > 0 ? 'more' : 'enough'
       }, this.#nowMs)
-      if (rows.length > 0) events.push({ kind: 'use', domain, name, rows })
+      if (rows.length > 0) events.push({ kind: 'use', domain, name, rows, bytes: memory.usedBytes })
     }
     this.#isSyncing = !isAll || converting.some(({ keyed }) => keyed.isConverting)
     return { events, timers: this.#isSyncing ? [syncAfter(SYNC_MORE_MS)] : [] }
@@ -439,23 +462,16 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
 
   #all() {
     return [...this.#domains.entries()].flatMap(([domain, limits]) =>
-      [...limits.entries()].map(([name, { keyed }]) => ({ domain, name, keyed })),
+      [...limits.entries()].map(([name, { keyed, memory }]) => ({ domain, name, keyed, memory })),
     )
   }
-}
-
-function tooMany(ticket: number): Decision {
-  const reply = {
-    tooMany: `cannot create the rate limit: the partition that stores its domain (namespace) already has the maximum of ${LIMITS_MAX} rate limits; delete unused limits`,
-  }
-  return { events: [], replies: [{ ticket, reply }] }
 }
 
 const STILL_CONVERTING = {
   busy: 'cannot change the rate limit yet: its recorded usage is still being converted after earlier changes',
 }
 
-const NO_LIMITS = new StateMap<string, HeldLimit>()
+const NO_LIMITS = new StateMap<string, Limit>()
 
 function syncAfter(delayMs: number) {
   return { key: 'sync', delayMs, command: { kind: 'sync', domain: '' } } as const

@@ -1,3 +1,5 @@
+import type { ByteAccount } from '../../base/byte-account.ts'
+
 /** A part of what one key has left, which a broker may let pass by itself. */
 interface Slice {
   readonly key: string
@@ -19,14 +21,21 @@ export function sliceMaxOf(size: number): number {
 
 /** The most slices of one limit that are out at a time. */
 const SLICES_MAX = 10_000
+/** The memory of a slice, without its key. */
+const SLICE_BYTES = 250
 
 /** The slices of a limit that brokers have and have not told of yet: so much of a key nobody else can use. In memory only. */
 export class Slices {
   readonly #slices = new Map<number, Slice>()
   readonly #reserved = new Map<string, number>()
+  readonly #memory: ByteAccount
 
-  get isFull(): boolean {
-    return this.#slices.size >= SLICES_MAX
+  constructor(memory: ByteAccount) {
+    this.#memory = memory
+  }
+
+  isFull(key: string): boolean {
+    return this.#slices.size >= SLICES_MAX || !this.#memory.fits(SLICE_BYTES + key.length)
   }
 
   /** The part of a key that brokers have. */
@@ -35,7 +44,9 @@ export class Slices {
   }
 
   add(id: number, slice: Slice): void {
+    this.end(id)
     this.#slices.set(id, slice)
+    this.#memory.add(SLICE_BYTES + slice.key.length)
     this.#reserved.set(slice.key, this.reserved(slice.key) + slice.amount)
   }
 
@@ -44,6 +55,7 @@ export class Slices {
     const slice = this.#slices.get(id)
     if (slice === undefined) return null
     this.#slices.delete(id)
+    this.#memory.add(-SLICE_BYTES - slice.key.length)
     const left = this.reserved(slice.key) - slice.amount
     if (left === 0) this.#reserved.delete(slice.key)
     else this.#reserved.set(slice.key, left)

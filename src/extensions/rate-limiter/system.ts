@@ -14,7 +14,8 @@ export const rateLimiter = defineSystem<LimiterCommand, LimiterEvent, LimiterRep
   name: 'rate-limiter',
   partitionCount: 4,
   codec: packedEvents(),
-  begin: () => new LimiterMachine(),
+  memorySplit: { responses: 10, outbox: 3, cache: 10 },
+  begin: (_agenda, _leastToken, { state }) => new LimiterMachine(state),
   metrics: LIMIT_METRICS,
   faces: (port) => {
     const limits = new LocalLimits(port)

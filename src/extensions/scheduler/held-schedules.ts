@@ -1,5 +1,6 @@
-import { ByteAccount } from '../../base/byte-account.ts'
+import { textBytes } from '../../base/byte-account.ts'
 import { StateMap } from '../../machine/state-map.ts'
+import type { MemoryPool } from '../../machine/system/memory-account.ts'
 import type { Join } from './dag/dependencies.ts'
 import { Dependents } from './dag/dependents.ts'
 import type { NamedDefinition } from './definition.ts'
@@ -89,7 +90,7 @@ export type ScheduleEvent =
   | { readonly kind: 'gone'; readonly id: string }
 
 /** The memory of a schedule and its last runs, beside its texts. */
-const OVERHEAD_BYTES = 2_500
+const OVERHEAD_BYTES = 4_500
 /** A page ends behind the schedule with which it has so much. */
 const PAGE_BYTES_MAX = 2 * 1024 * 1024
 
@@ -109,16 +110,18 @@ interface Entry {
 
 /** The schedules of one machine, and the moments that they wait for: all that is in the log. */
 export class HeldSchedules {
-  readonly memory: ByteAccount
+  readonly #memory: MemoryPool
+  /** The memory of each schedule's runs that workers do. See `RunBook.bytesOf`. */
+  readonly #runBytes = new Map<string, number>()
   readonly #moments: Moments
   readonly #entries = new StateMap<string, Entry>()
   readonly #names = new OrderedNames()
   /** The schedules that depend on others. */
   readonly dependents = new Dependents()
 
-  constructor(moments: Moments, bytesMax: number) {
+  constructor(moments: Moments, memory: MemoryPool) {
     this.#moments = moments
-    this.memory = new ByteAccount(bytesMax)
+    this.#memory = memory
   }
 
   get count(): number {
@@ -162,18 +165,51 @@ export class HeldSchedules {
     if (known?.moment !== undefined) this.#moments.cancel(known.moment)
     if (event.kind === 'gone') {
       if (known === undefined) return
-      this.memory.add(-known.byteLength)
+      this.#charge(known, -1)
+      this.#runBytes.delete(id)
       this.#names.delete(id)
       this.dependents.replace(known.schedule, null)
       this.#entries.delete(id)
     } else if (event.kind === 'held') {
       const byteLength = bytesOf(event.schedule)
-      this.memory.add(byteLength - (known?.byteLength ?? 0))
+      if (known !== undefined) this.#charge(known, -1)
+      this.#charge({ schedule: event.schedule, byteLength }, 1)
       if (known === undefined) this.#names.add(id)
       this.dependents.replace(known?.schedule ?? null, event.schedule)
       this.#hold(event.schedule, byteLength)
     } else if (known !== undefined)
       this.#hold({ ...known.schedule, progress: event.progress }, known.byteLength)
+  }
+
+  #charge({ schedule: { id, owner }, byteLength }: Omit<Entry, 'moment'>, sign: 1 | -1): void {
+    this.#memory.of(owner?.name).add(sign * (byteLength + (this.#runBytes.get(id) ?? 0)))
+  }
+
+  /** Charges a schedule's owner for the current size of its runs. */
+  chargeRuns(id: string, bytes: number): void {
+    const growth = bytes - (this.#runBytes.get(id) ?? 0)
+    const schedule = growth === 0 ? undefined : this.get(id)
+    if (schedule === undefined) return
+    this.#runBytes.set(id, bytes)
+    this.#memory.of(schedule.owner?.name).add(growth)
+  }
+
+  /** Returns why definitions of one owner cannot be saved, or null if they fit. */
+  rejection(schedules: readonly NamedDefinition[]): string | null {
+    const user = schedules[0]?.owner?.name
+    let bytes = 0
+    for (const named of schedules) {
+      const known = this.#entries.get(named.id)
+      bytes +=
+        bytesOf(named) - (known !== undefined && known.schedule.owner?.name === user ? known.byteLength : 0)
+    }
+    const reason = this.#memory.of(user).rejection(bytes)
+    return reason === null ? null : `cannot save the schedule: ${reason}: delete unused schedules`
+  }
+
+  /** Whether a schedule's owner has memory for another run. */
+  canGrow({ owner }: NamedDefinition, bytes: number): boolean {
+    return this.#memory.of(owner?.name).canGrow(bytes)
   }
 
   #hold(schedule: HeldSchedule, byteLength: number): void {
@@ -189,6 +225,6 @@ export class HeldSchedules {
 }
 
 /** The memory that a schedule takes, about. */
-export function bytesOf({ id, definition }: NamedDefinition): number {
-  return OVERHEAD_BYTES + 2 * (id.length + JSON.stringify(definition).length)
+function bytesOf({ id, definition, owner }: NamedDefinition): number {
+  return OVERHEAD_BYTES + 12 * id.length + 2 * textBytes(JSON.stringify([definition, owner]))
 }

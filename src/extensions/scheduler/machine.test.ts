@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { expectCheckpointLaw } from '../../../test/support/checkpoint-law.ts'
+import { limitedMemory } from '../../../test/support/memory-limits.ts'
 import { SchedulerRig } from '../../../test/support/scheduler-rig.ts'
 import { systemNow } from '../../../test/support/system-now.ts'
 import type { Uuid } from '../../base/uuid.ts'
@@ -360,7 +361,7 @@ it('schedules are the same wherever their log begins anew', () => {
 })
 
 it('there are so many schedules, and no more', () => {
-  const machine = new SchedulerMachine({ add: () => {} }, 0, 3)
+  const machine = new SchedulerMachine({ add: () => {} }, 0, limitedMemory(15_000).state)
   const now = systemNow(NOON, { topicId: 'the topic of runs' as Uuid, partition: 0 })
   const definition = { pattern: '@manually', target: { topic: 'runs' } }
   const put = (...ids: readonly string[]) => {

@@ -3,6 +3,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import { versionFault } from '../../base/version-condition.ts'
 import type { Agenda } from '../../machine/moments/agenda.ts'
 import { ClockWatch } from '../../machine/moments/clock-watch.ts'
+import { MemoryPool } from '../../machine/system/memory-account.ts'
 import type { DefinitionStatus, DenialOf } from '../../machine/system/service-access.ts'
 import type { Effect, SystemDecision, SystemMachine, SystemNow } from '../../machine/system/system-machine.ts'
 import type { SystemSample } from '../../machine/system/system-metric.ts'
@@ -16,7 +17,6 @@ import { answer, CHECK_CLOCK, checkTimes, type Decision, moved, NOTHING, withPro
 import { isSameTiming, isWorked, type NamedDefinition, type OverlapPolicy } from './definition.ts'
 import {
   type Backfill,
-  bytesOf,
   type HeldSchedule,
   HeldSchedules,
   NEW_PROGRESS,
@@ -40,9 +40,6 @@ import { undelivered } from './undelivered.ts'
 import type { WorkCommand, WorkReply } from './work/work-command.ts'
 import { WorkDesk } from './work/work-desk.ts'
 
-/** The most schedules of a cluster, and the most memory that they take. */
-const SCHEDULES_MAX = 100_000
-const MEMORY_BYTES_MAX = 256 * 1024 * 1024
 /** After that it is looked again whether there is a topic to write to, or room for a run. */
 const LATER_MS = 1_000
 
@@ -57,7 +54,6 @@ export class SchedulerMachine
   implements SystemMachine<SchedulerCommand, SchedulerEvent, SchedulerReply, SchedulerQuery>
 {
   readonly #moments: Moments
-  readonly #schedulesMax: number
   readonly #held: HeldSchedules
   readonly #runs: RunBook
   readonly #desk: WorkDesk
@@ -71,10 +67,9 @@ export class SchedulerMachine
   /** The time from which on schedules go on, since the clock was set back; null: it was not. */
   #setBackMs: number | null = null
 
-  constructor(agenda: Agenda, leastToken = 0, schedulesMax = SCHEDULES_MAX) {
+  constructor(agenda: Agenda, leastToken = 0, memory = new MemoryPool()) {
     this.#moments = new Moments(agenda)
-    this.#schedulesMax = schedulesMax
-    this.#held = new HeldSchedules(this.#moments, MEMORY_BYTES_MAX)
+    this.#held = new HeldSchedules(this.#moments, memory)
     this.#runs = new RunBook(this.#moments, leastToken)
     this.#desk = new WorkDesk(this.#held, this.#runs, this.#moments)
     this.#shared = new SharedTimes(this.#held, this.#timetables)
@@ -180,6 +175,8 @@ export class SchedulerMachine
     else if (event.kind === 'history') this.#history.apply(event)
     else this.#held.apply(event)
     if (event.kind === 'gone') this.#runs.forget(event.id)
+    if (event.kind === 'ran' || event.kind === 'runs')
+      this.#held.chargeRuns(event.schedule, this.#runs.bytesOf(event.schedule))
   }
 
   *checkpoint(): Generator<SchedulerEvent, void, undefined> {
@@ -383,7 +380,7 @@ export class SchedulerMachine
   ): Decision {
     const changed: HeldSchedule[] = []
     const all: HeldSchedule[] = []
-    let [newCount, newBytes] = [0, 0]
+    let newCount = 0
     for (const named of schedules) {
       const known = this.#held.get(named.id)
       const fault = condition === undefined ? null : versionFault(condition, known?.version ?? null)
@@ -402,15 +399,12 @@ export class SchedulerMachine
       all.push(schedule)
       if (schedule !== known) changed.push(schedule)
       if (known === undefined) newCount++
-      newBytes += bytesOf(named) - (known === undefined ? 0 : bytesOf(known))
     }
     const fault = dependencyFault(schedules, (id) => this.#held.get(id))
     if (fault !== null)
       return answer(ticket, { kind: 'refused', problem: 'wrong-dependencies', detail: fault })
-    if (this.#held.count + newCount > this.#schedulesMax || !this.#held.memory.fits(newBytes)) {
-      const detail = `the limit on the number or total size of schedules has been reached (${this.#held.count} exist): delete unused schedules`
-      return answer(ticket, { kind: 'refused', problem: 'too-many-schedules', detail })
-    }
+    const detail = this.#held.rejection(schedules)
+    if (detail !== null) return answer(ticket, { kind: 'refused', problem: 'too-many-schedules', detail })
     // The dependencies of a schedule in a batch may not be stored yet.
     const states = all.map((schedule) => stateOf(schedule, now, all.length === 1 ? this.#shared : undefined))
     return {

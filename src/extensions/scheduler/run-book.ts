@@ -93,9 +93,11 @@ interface Known {
   readonly latestMs: number
   /** The number of those that are not to be forgotten. */
   readonly keptCount: number
+  /** See `RunBook.bytesOf`. */
+  readonly byteLength: number
 }
 
-const NOTHING_KNOWN: Known = { runs: [], latestMs: Number.NEGATIVE_INFINITY, keptCount: 0 }
+const NOTHING_KNOWN: Known = { runs: [], latestMs: Number.NEGATIVE_INFINITY, keptCount: 0, byteLength: 0 }
 
 /** The runs of each schedule: those that are not over, and the last ones that are. */
 export class RunBook {
@@ -106,7 +108,6 @@ export class RunBook {
   /** The moments that runs wait for, by their ids. */
   readonly #waiting = new Map<string, number>()
   #lastToken: number
-  #activeCount = 0
 
   constructor(moments: Moments, leastToken: number) {
     this.#lastToken = leastToken
@@ -117,9 +118,9 @@ export class RunBook {
     return this.#lastToken
   }
 
-  /** The number of runs that are not over. */
-  get activeCount(): number {
-    return this.#activeCount
+  /** The memory of a schedule's runs that have work. The other runs are part of the schedule's fixed size. */
+  bytesOf(schedule: string): number {
+    return this.#knownOf(schedule).byteLength
   }
 
   /** The runs of a schedule, in the order in which they were fired. */
@@ -179,6 +180,7 @@ export class RunBook {
       runs: at < 0 ? [...known.runs, run] : known.runs.with(at, run),
       latestMs: Math.max(known.latestMs, run.forMs),
       keptCount: known.keptCount + Number(isKept(run)) - Number(before !== null && isKept(before)),
+      byteLength: known.byteLength + runBytes(run) - (before === null ? 0 : runBytes(before)),
     })
     this.#forgetOld(schedule)
   }
@@ -190,7 +192,11 @@ export class RunBook {
     let surplus = runs.length - keptCount - REMEMBERED_MAX
     if (surplus <= 0) return
     const left = keptCount === 0 ? runs.slice(surplus) : runs.filter((run) => isKept(run) || --surplus < 0)
-    this.#runs.set(schedule, { ...known, runs: left })
+    this.#runs.set(schedule, {
+      ...known,
+      runs: left,
+      byteLength: known.byteLength === 0 ? 0 : totalBytes(left),
+    })
   }
 
   /** Forgets the runs of a schedule that is gone. */
@@ -209,7 +215,6 @@ export class RunBook {
     if (isPlain(before) && isPlain(after)) return
     const [old, young] = [before, after].map((run) => (run !== null && isActive(run) ? run : null))
     this.#lastToken = Math.max(this.#lastToken, after?.work?.token ?? 0)
-    this.#activeCount += (young ? 1 : 0) - (old ? 1 : 0)
     if (old?.state === 'available') {
       const places = this.#available.get(old.work.worker)!
       places.delete(placeOf(old))
@@ -228,6 +233,15 @@ export class RunBook {
     if (typeof wakeMs === 'number') this.#waiting.set(id, this.#moments.add(wakeMs, id))
     else this.#waiting.delete(id)
   }
+}
+
+/** The memory of a run that has work, including its timers. */
+export function runBytes({ id, work }: Run): number {
+  return work === undefined ? 0 : 700 + 2 * (id.length + work.owner.length + (work.error?.length ?? 0))
+}
+
+function totalBytes(runs: readonly Run[]): number {
+  return runs.reduce((bytes, run) => bytes + runBytes(run), 0)
 }
 
 /** Whether two are states of one run. Numbers are compared sooner than names that begin with the same letters. */
@@ -283,5 +297,6 @@ function knownFrom(runs: readonly Run[]): Known {
     runs,
     latestMs: runs.reduce((latest, { forMs }) => Math.max(latest, forMs), Number.NEGATIVE_INFINITY),
     keptCount: runs.filter(isKept).length,
+    byteLength: totalBytes(runs),
   }
 }

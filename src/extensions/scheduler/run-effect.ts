@@ -42,6 +42,13 @@ export function effectTo(
     : `target topic ${topic} requires a record key`
 }
 
+const BLOCKED = 'the target partition is unavailable, and its share of the outbox is full'
+
+/** Returns the effect, or the reason to postpone it if its target is blocked. */
+export function unlessBlocked(effect: Effect | string, now: SystemNow): Effect | string {
+  return typeof effect === 'object' && now.isBlocked(effect.target) ? BLOCKED : effect
+}
+
 /** The effect of a run that is over with its record, or why there can be none. */
 export function effectOf(
   { definition, owner }: NamedDefinition,
@@ -49,9 +56,9 @@ export function effectOf(
   now: SystemNow,
 ): Effect | string {
   const { topic } = definition.target
-  if (topic !== undefined) return effectTo(topic, record, owner, now)
+  if (topic !== undefined) return unlessBlocked(effectTo(topic, record, owner, now), now)
   const route = now.routeOf(WEBHOOK_CALLS_TOPIC, record, SERVICE)
-  return { target: typeof route === 'object' ? route : CALLS_TO_COME, records: [record] }
+  return unlessBlocked({ target: typeof route === 'object' ? route : CALLS_TO_COME, records: [record] }, now)
 }
 
 /** The reason why runs could not write what they have to; null: they can. */
@@ -87,6 +94,15 @@ export function stateOf(schedule: HeldSchedule, now: SystemNow, shared?: SharedT
   const isDue = (dueMs !== null && dueMs <= now.wallMs) || !!owed?.length
   return {
     schedule,
-    waitsFor: isDue ? hindranceOf(schedule, now) : (shared?.problemOf(schedule, now) ?? null),
+    waitsFor: isDue
+      ? (hindranceOf(schedule, now) ?? blockageOf(schedule, now))
+      : (shared?.problemOf(schedule, now) ?? null),
   }
+}
+
+function blockageOf(named: NamedDefinition, now: SystemNow): string | null {
+  const { target } = named.definition
+  if (target.worker !== undefined) return null
+  const effect = effectOf(named, runRecord(target, named.id, { id: '', forMs: 0, firedMs: 0 }), now)
+  return effect === BLOCKED ? BLOCKED : null
 }

@@ -17,7 +17,8 @@ export const scheduler = defineSystem<SchedulerCommand, SchedulerEvent, Schedule
   historyTopic: RUNS_TOPIC,
   callsTopic: WEBHOOK_CALLS_TOPIC,
   codec: packedEvents(),
-  begin: (agenda, leastToken) => new SchedulerMachine(agenda, leastToken),
+  memorySplit: { responses: 8, fences: 1 },
+  begin: (agenda, leastToken, { state }) => new SchedulerMachine(agenda, leastToken, state),
   withdrawalOf(command) {
     if (command.kind !== 'work' || command.work.kind !== 'take') return null
     const { worker, id } = command.work.ask

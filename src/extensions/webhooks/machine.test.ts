@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { expectCheckpointLaw } from '../../../test/support/checkpoint-law.ts'
+import { limitedMemory } from '../../../test/support/memory-limits.ts'
 import fc from '../../../test/support/property.ts'
 import { systemNow } from '../../../test/support/system-now.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import type { PartitionMemory } from '../../machine/system/memory-budget.ts'
 import { partitionKey } from '../../machine/system/outbox.ts'
 import type { Definition } from './definition.ts'
 import { WebhookMachine } from './machine.ts'
@@ -36,8 +38,8 @@ class Life {
   hasTopics = true
   #names = 0
 
-  constructor(webhooksMax?: number) {
-    this.machine = new WebhookMachine(webhooksMax)
+  constructor(memory?: PartitionMemory) {
+    this.machine = new WebhookMachine(memory)
   }
 
   do(command: WebhookCommand): WebhookReply {
@@ -118,9 +120,12 @@ describe('a webhook', () => {
   })
 
   it('is refused where there are too many, and changed all the same', () => {
-    const life = new Life(2)
+    const life = new Life(limitedMemory(12_000))
     for (const id of ['a', 'b']) life.put(id)
-    expect(life.put('c')).toEqual({ kind: 'too-many' })
+    expect(life.put('c')).toEqual({
+      kind: 'too-many',
+      limit: expect.stringContaining('service.memory.bytes'),
+    })
     expect(life.put('a')).toMatchObject({ kind: 'webhook' })
     life.do({ kind: 'delete', id: 'b' })
     expect(life.put('c')).toMatchObject({ isNew: true })
@@ -295,7 +300,7 @@ it('webhooks take so much memory and no more, and give it back', () => {
   expect(life.put('other', { definition }).kind).toBe('webhook')
   for (let index = 0; index < count; index++) life.do({ kind: 'delete', id: `w${index}` })
   life.do({ kind: 'delete', id: 'other' })
-  expect(life.machine.book.memory.usedBytes).toBe(0)
+  expect(life.machine.book.memory.state.usedBytes).toBe(0)
 })
 
 it('webhooks are the same wherever their log begins anew', () => {

@@ -1,6 +1,7 @@
 import { FirstNames } from '../../base/first-names.ts'
 import { isSameOwner } from '../../base/owner.ts'
 import { versionFault } from '../../base/version-condition.ts'
+import type { PartitionMemory } from '../../machine/system/memory-budget.ts'
 import { partitionKey } from '../../machine/system/outbox.ts'
 import { type DefinitionStatus, type DenialOf, SERVICE } from '../../machine/system/service-access.ts'
 import type {
@@ -18,7 +19,7 @@ import type { Move } from './cursor.ts'
 import { letterTopic, originOfLetter } from './dead-letter-topic.ts'
 import { topicsOf } from './definition.ts'
 import { denialOfWebhook } from './rights.ts'
-import { bytesOf, CURSOR_BYTES, type HeldWebhook, WebhookBook } from './webhook-book.ts'
+import { bytesOf, CURSOR_BYTES, type HeldWebhook, OPEN_BYTES, WebhookBook } from './webhook-book.ts'
 import type {
   KeptSecret,
   Letter,
@@ -37,8 +38,6 @@ import { samplesOf } from './webhook-metrics.ts'
 type Decision = SystemDecision<WebhookCommand, WebhookEvent, WebhookReply>
 type Put = Extract<WebhookCommand, { kind: 'put' }>
 
-/** The most webhooks of one machine. */
-const WEBHOOKS_MAX = 20_000
 /** A page ends behind the webhook with which those of a machine take so much memory. */
 const PAGE_BYTES_MAX = 1024 * 1024
 /** The most secrets that sign at a time. */
@@ -51,11 +50,10 @@ const REPLAYS_MAX = 1_000
 export class WebhookMachine
   implements SystemMachine<WebhookCommand, WebhookEvent, WebhookReply, WebhookQuery>
 {
-  readonly book = new WebhookBook()
-  readonly #webhooksMax: number
+  readonly book: WebhookBook
 
-  constructor(webhooksMax = WEBHOOKS_MAX) {
-    this.#webhooksMax = webhooksMax
+  constructor(memory?: PartitionMemory) {
+    this.book = new WebhookBook(memory)
   }
 
   decide(command: WebhookCommand, ticket: number, now: SystemNow): Decision {
@@ -87,6 +85,12 @@ export class WebhookMachine
       case 'replay': {
         if (held.replays.size + command.replays.length > REPLAYS_MAX)
           return answer(ticket, { kind: 'too-many-replays' })
+        const bytes = command.replays.reduce(
+          (sum, { offsets }) => sum + CURSOR_BYTES + OPEN_BYTES * offsets.length,
+          0,
+        )
+        const limit = this.book.memory.state.of(held.webhook.owner?.name).rejection(bytes)
+        if (limit !== null) return answer(ticket, { kind: 'too-many', limit })
         const moves = command.replays.map((replay) => replayMove(id, replay, now.uniqueId()))
         const events = moves.map((move): WebhookEvent => ({ kind: 'moved', move }))
         // The worker looks at what has changed.
@@ -166,9 +170,11 @@ export class WebhookMachine
     ticket: number,
     now: SystemNow,
   ): Decision {
-    if (held === undefined && this.book.size >= this.#webhooksMax) return answer(ticket, { kind: 'too-many' })
-    const grownBytes = bytesOf(definition) - (held?.byteLength ?? 0) + CURSOR_BYTES * starts.length
-    if (!this.book.memory.fits(grownBytes)) return answer(ticket, { kind: 'too-many' })
+    const keptBytes = held !== undefined && held.webhook.owner?.name === owner?.name ? held.byteLength : 0
+    const newCount = starts.filter(({ source }) => held?.cursors.has(partitionKey(source)) !== true).length
+    const grownBytes = bytesOf({ definition, owner }) - keptBytes + CURSOR_BYTES * newCount
+    const limit = this.book.memory.state.of(owner?.name).rejection(grownBytes)
+    if (limit !== null) return answer(ticket, { kind: 'too-many', limit })
     const moves = starts
       // Another client may have begun there meanwhile.
       .filter(({ source }) => held?.cursors.has(partitionKey(source)) !== true)

@@ -71,7 +71,7 @@ export function faultIn(reply: WebhookReply | Refused): Fault {
     case 'too-many':
       return {
         fault: 'too-many-webhooks',
-        detail: 'the limit on the number or total size of webhooks was reached: delete unused webhooks',
+        detail: `${reply.limit}: delete unused webhooks`,
       }
     case 'too-many-replays':
       return {

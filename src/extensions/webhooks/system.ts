@@ -24,7 +24,8 @@ export const webhooks = defineSystem<
   callsTopic: WEBHOOK_CALLS_TOPIC,
   codec: packedEvents(),
   metrics: WEBHOOK_METRICS,
-  begin: () => new WebhookMachine(),
+  memorySplit: { responses: 3, fences: 1, outbox: 10, cache: 30 },
+  begin: (_agenda, _leastToken, memory) => new WebhookMachine(memory),
   beginWorker: ({ book }, around) => new WebhookWorker(book, around),
   routes(port) {
     const webhooks = new Webhooks(port)

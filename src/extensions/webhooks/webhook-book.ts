@@ -1,9 +1,9 @@
-import { ByteAccount } from '../../base/byte-account.ts'
+import { textBytes } from '../../base/byte-account.ts'
 import { StateMap } from '../../machine/state-map.ts'
+import { type PartitionMemory, unlimitedMemory } from '../../machine/system/memory-budget.ts'
 import { partitionKey } from '../../machine/system/outbox.ts'
 import type { PartitionId } from '../../machine/system/system-machine.ts'
 import { type Cursor, isOver, type Move, moved, moveTo, neededFrom } from './cursor.ts'
-import type { Definition } from './definition.ts'
 import type { LiveStatus, SeenEvent, Webhook, WebhookEvent } from './webhook-command.ts'
 
 /** A webhook and its cursors, by their names: the key of a partition, or of a replay. */
@@ -11,27 +11,33 @@ export interface HeldWebhook {
   webhook: Webhook
   /** The memory that it takes without its cursors, about. */
   byteLength: number
+  /** The memory of its cursors and their unfinished deliveries. */
+  cursorBytes: number
   readonly cursors: Map<string, Cursor>
   /** The names of those cursors that are of replays. */
   readonly replays: Set<string>
 }
 
 /** The memory of a webhook beside its texts, and that of a cursor. */
-const OVERHEAD_BYTES = 2_500
-export const CURSOR_BYTES = 400
-/** The most memory that the webhooks and cursors of one machine take. */
-const MEMORY_BYTES_MAX = 128 * 1024 * 1024
+const OVERHEAD_BYTES = 4_000
+export const CURSOR_BYTES = 1_000
+/** The memory of an unfinished delivery, in the cursor and in the worker. */
+export const OPEN_BYTES = 300
 
 /** The memory that a webhook takes without its cursors, about. */
-export function bytesOf(definition: Definition): number {
-  return OVERHEAD_BYTES + 2 * JSON.stringify(definition).length
+export function bytesOf({ definition, owner }: Pick<Webhook, 'definition' | 'owner'>): number {
+  return OVERHEAD_BYTES + 2 * textBytes(JSON.stringify([definition, owner]))
+}
+
+function cursorBytesOf(cursor: Cursor | undefined): number {
+  return cursor === undefined ? 0 : CURSOR_BYTES + OPEN_BYTES * cursor.open.size
 }
 
 /** The state of a machine: webhooks, how far each is, and how far they have looked together. */
 export class WebhookBook {
   readonly #held = new StateMap<string, HeldWebhook>()
   readonly #seen = new StateMap<string, SeenEvent>()
-  readonly memory = new ByteAccount(MEMORY_BYTES_MAX)
+  readonly memory: PartitionMemory
   /** Called when a webhook is made, changed or deleted by a client. Set by the worker. */
   onChange: (id: string) => void = () => {}
   /** Counted by the worker: attempts by what became of the record, and records that were gone before there was any. */
@@ -47,6 +53,10 @@ export class WebhookBook {
 
   /** Set by the machine when it has decided what the worker had to note, whatever becomes of the answer. */
   hasNoted = false
+
+  constructor(memory = unlimitedMemory()) {
+    this.memory = memory
+  }
 
   get size(): number {
     return this.#held.size
@@ -75,21 +85,25 @@ export class WebhookBook {
       case 'webhook': {
         const { webhook } = event
         this.#free(webhook.id)
-        const byteLength = bytesOf(webhook.definition)
-        this.memory.add(byteLength)
-        this.#held.set(webhook.id, { webhook, byteLength, cursors: new Map(), replays: new Set() })
+        const byteLength = bytesOf(webhook)
+        this.#charge(webhook, byteLength)
+        this.#held.set(webhook.id, {
+          webhook,
+          byteLength,
+          cursorBytes: 0,
+          cursors: new Map(),
+          replays: new Set(),
+        })
         this.onChange(webhook.id)
         return
       }
       case 'changed': {
         const held = this.#held.get(event.id)
         if (held === undefined) return
+        this.#free(event.id)
         held.webhook = { ...held.webhook, ...event.change }
-        if (event.change.definition !== undefined) {
-          const byteLength = bytesOf(event.change.definition)
-          this.memory.add(byteLength - held.byteLength)
-          held.byteLength = byteLength
-        }
+        held.byteLength = bytesOf(held.webhook)
+        this.#charge(held.webhook, held.byteLength + held.cursorBytes)
         this.onChange(event.id)
         return
       }
@@ -110,8 +124,10 @@ export class WebhookBook {
       }
       case 'dropped': {
         const held = this.#held.get(event.id)
-        if (held?.cursors.delete(event.cursor) === true) this.memory.add(-CURSOR_BYTES)
-        held?.replays.delete(event.cursor)
+        if (held === undefined) return
+        this.#chargeCursors(held, -cursorBytesOf(held.cursors.get(event.cursor)))
+        held.cursors.delete(event.cursor)
+        held.replays.delete(event.cursor)
         return
       }
       case 'seen':
@@ -122,19 +138,29 @@ export class WebhookBook {
     }
   }
 
-  #move({ cursors, replays }: HeldWebhook, move: Move): void {
+  #move(held: HeldWebhook, move: Move): void {
+    const { cursors, replays } = held
+    const bytesBefore = cursorBytesOf(cursors.get(move.cursor))
     const cursor = moved(cursors.get(move.cursor), move)
-    const { size } = cursors
     if (isOver(cursor)) cursors.delete(move.cursor)
     else cursors.set(move.cursor, cursor)
     if (isOver(cursor) || cursor.until === null) replays.delete(move.cursor)
     else replays.add(move.cursor)
-    this.memory.add(CURSOR_BYTES * (cursors.size - size))
+    this.#chargeCursors(held, cursorBytesOf(cursors.get(move.cursor)) - bytesBefore)
+  }
+
+  #chargeCursors(held: HeldWebhook, bytes: number): void {
+    held.cursorBytes += bytes
+    this.#charge(held.webhook, bytes)
+  }
+
+  #charge({ owner }: Webhook, bytes: number): void {
+    this.memory.state.of(owner?.name).add(bytes)
   }
 
   #free(id: string): void {
     const held = this.#held.get(id)
-    if (held !== undefined) this.memory.add(-held.byteLength - CURSOR_BYTES * held.cursors.size)
+    if (held !== undefined) this.#charge(held.webhook, -held.byteLength - held.cursorBytes)
   }
 
   /** See SystemMachine.checkpoint. */

@@ -159,7 +159,8 @@ export type WebhookReply =
   | { readonly kind: 'webhooks'; readonly states: readonly WebhookState[]; readonly isCut: boolean }
   | { readonly kind: 'unknown' }
   | { readonly kind: 'changed'; readonly fault: string }
-  | { readonly kind: 'too-many' }
+  /** `limit` names the memory limit that was reached. */
+  | { readonly kind: 'too-many'; readonly limit: string }
   | { readonly kind: 'too-many-replays' }
   /** So many offsets are looked at again. */
   | { readonly kind: 'replayed'; readonly offsetCount: number }

@@ -1,3 +1,4 @@
+import { ANONYMOUS } from '../../base/access.ts'
 import type { RespCall } from '../../base/resp-command.ts'
 
 /** The most arguments of a command, its name among them. */
@@ -34,6 +35,8 @@ export class CommandReader implements RespCall {
   /** The words of the last command; 0: it was empty, and is passed over. */
   wordCount = 0
   fault = ''
+  /** Set by the connection before it handles a command. */
+  principal = ANONYMOUS
 
   constructor(afterTurn: RespCall['afterTurn']) {
     this.afterTurn = afterTurn

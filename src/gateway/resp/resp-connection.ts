@@ -277,6 +277,7 @@ export class RespConnection implements RespClient, DirectReader {
       this.#slot.rejected(COMMANDS_LIMIT_NAME)
       return OVERLOADED
     }
+    reader.principal = this.login.principal
     try {
       const refusal = needs === 'nothing' ? null : this.login.refusalOf(() => needs(reader))
       return refusal ?? command.handle(reader, this)

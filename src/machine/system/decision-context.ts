@@ -69,6 +69,11 @@ export class DecisionContext {
     }
   }
 
+  /** The name of the user that owns a source topic, or null if it has no owner. */
+  userOf({ topicId }: PartitionId): string | null {
+    return this.#sourceOwner(topicId)?.name ?? null
+  }
+
   readonly #sourceOwner = (topicId: Uuid) => this.#options.access.sourceOwner(topicId)
 
   readonly #positionOf = (source: PartitionId): number | null =>

@@ -1,8 +1,9 @@
 import { Packr } from 'msgpackr'
 import type { IdempotencyKey } from '../../base/idempotency-key.ts'
+import type { TicketReply } from '../machine.ts'
 import { StateMap } from '../state-map.ts'
 import type { MemoryPool } from './memory-account.ts'
-import type { OwnEvent } from './own-event.ts'
+import type { OwnEvent, ShellEvent } from './own-event.ts'
 
 /**
  * The reason why a command with an Idempotency-Key was not decided. `reused`: the key belongs to another request. `under-way`: the first
@@ -91,6 +92,20 @@ export class KeptAnswers<Reply> {
     this.#openKeys.set(id, asked)
     this.#openTickets.set(ticket, asked)
     return null
+  }
+
+  /** Adds the events that store responses to `events`. Returns the replies, of which the stored ones are no longer volatile. */
+  keep<Event>(
+    replies: readonly TicketReply<Reply>[],
+    events: ShellEvent<Event>[],
+    atMs: number,
+  ): readonly TicketReply<Reply>[] {
+    return replies.map((answer) => {
+      const own = this.answered(answer.ticket, answer.reply, atMs)
+      if (own === null) return answer
+      events.push({ own, event: null })
+      return { ticket: answer.ticket, reply: answer.reply }
+    })
   }
 
   /** The event that keeps an answer; null: nobody asked for that. */

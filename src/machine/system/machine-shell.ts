@@ -1,13 +1,13 @@
 import { ANONYMOUS } from '../../base/access.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { CheckpointSizes } from '../checkpoint-cycle.ts'
-import type { Now, TicketReply } from '../machine.ts'
+import type { Now } from '../machine.ts'
 import type { HostedMachine } from '../runtime.ts'
 import { DecisionContext } from './decision-context.ts'
 import { Inbox, type SourcePosition, type SourceSlice } from './inbox.ts'
 import { KeptAnswers, type UserKey } from './kept-answers.ts'
 import { LogStart } from './log-start.ts'
-import { MemoryBudget, type PartitionMemory } from './memory-budget.ts'
+import { type PartitionMemory, unlimitedMemory } from './memory-budget.ts'
 import { Outbox, type OwedRecord, partitionKey, recordBytes } from './outbox.ts'
 import { OutboxShares } from './outbox-shares.ts'
 import { done, eventsOf, type Outcome, type OutgoingEffects, wrapped } from './outcome.ts'
@@ -87,7 +87,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
     pills: PoisonPills,
     batchBytesMax: number,
     sizes: SystemSizes = SYSTEM_SIZES,
-    memory = new MemoryBudget().open(),
+    memory = unlimitedMemory(),
     access: ServiceAccess = OPEN_ACCESS,
   ) {
     this.#pills = pills
@@ -106,7 +106,11 @@ export class MachineShell<Command, Event, Reply, Query = never>
 
   refuses(command: ShellCommand<Command>): boolean {
     const { kind } = command
-    if (kind === 'take' && this.#machine.isFull?.(command.slice.digest) === true) return true
+    if (
+      kind === 'take' &&
+      this.#machine.isFull?.(command.slice.digest, this.#context.userOf(command.slice.source)) === true
+    )
+      return true
     const bringsMore = kind === 'command' || kind === 'take' || kind === 'due' || kind === 'timer'
     return bringsMore && this.outbox.byteLength > this.#sizes.outboxBytesMax
   }
@@ -395,7 +399,8 @@ export class MachineShell<Command, Event, Reply, Query = never>
 
   /** The events that come of a digest; null: it is too coarse. */
   #digested({ source, fromOffset, digest }: SourceSlice, now: Now): readonly Event[] | null {
-    const decide = () => this.#machine.takeDigest!(digest, this.#context.nowOf(now))
+    const decide = () =>
+      this.#machine.takeDigest!(digest, this.#context.nowOf(now, this.#context.userOf(source)))
     return this.#about({ source, offset: fromOffset }, decide)
   }
 
@@ -461,7 +466,7 @@ export class MachineShell<Command, Event, Reply, Query = never>
     const all: ShellEvent<Event>[] = events.map((event) => ({ own: null, event }))
     const outcome = {
       events: all,
-      replies: this.#answers.isAsked ? this.#kept(replies, all, now.wallMs) : replies,
+      replies: this.#answers.isAsked ? this.#answers.keep(replies, all, now.wallMs) : replies,
       timers: timers.length === 0 ? [] : timers.map(wrapped),
     }
     if (effects === undefined || effects.length === 0) return outcome
@@ -472,20 +477,6 @@ export class MachineShell<Command, Event, Reply, Query = never>
       outgoing.push({ target: own.target, lastSequence: own.firstSequence + own.records.length - 1 })
     }
     return { ...outcome, effects: outgoing }
-  }
-
-  /** Has the answers that are to be kept leave when they are, with what came of their commands. */
-  #kept(
-    replies: readonly TicketReply<Reply>[],
-    events: ShellEvent<Event>[],
-    atMs: number,
-  ): readonly TicketReply<Reply>[] {
-    return replies.map((answer) => {
-      const own = this.#answers.answered(answer.ticket, answer.reply, atMs)
-      if (own === null) return answer
-      events.push({ own, event: null })
-      return { ticket: answer.ticket, reply: answer.reply }
-    })
   }
 
   /** The effects that are pending for a target, to be sent. */

@@ -17,7 +17,8 @@ export interface PoolLimits {
 /** The user that is charged for state without a known owner. */
 export const NO_USER = ''
 
-const UNLIMITED: PoolLimits = {
+/** The limits of a pool that never fills. */
+export const UNLIMITED_POOL: PoolLimits = {
   capacityBytes: () => Number.POSITIVE_INFINITY,
   userPercent: () => 100,
   resourcePercent: () => 100,
@@ -37,7 +38,7 @@ export class MemoryPool extends ByteAccount {
   readonly #newStateShare: number
 
   /** `reservePercent`: the part of the pool that only existing state may use. See `MemoryAccount.canGrow`. */
-  constructor(limits: PoolLimits = UNLIMITED, reservePercent = 0) {
+  constructor(limits: PoolLimits = UNLIMITED_POOL, reservePercent = 0) {
     super(Number.POSITIVE_INFINITY)
     this.limits = limits
     this.#newStateShare = 1 - reservePercent / 100
@@ -58,9 +59,12 @@ export class MemoryPool extends ByteAccount {
 export class MemoryAccount extends ByteAccount {
   readonly user: string
   readonly #pool: MemoryPool
-  /** The user's account if this is a resource's account, otherwise null. */
+  /** Null for a user's account. */
   readonly #parent: MemoryAccount | null
   readonly #resource: string
+  readonly #userAccount: MemoryAccount
+  /** The resources below this account that hold bytes. */
+  #resources: Map<string, MemoryAccount> | null = null
 
   constructor(pool: MemoryPool, user: string, parent: MemoryAccount | null = null, resource = '') {
     super(Number.POSITIVE_INFINITY, parent ?? pool)
@@ -68,11 +72,15 @@ export class MemoryAccount extends ByteAccount {
     this.#pool = pool
     this.#parent = parent
     this.#resource = resource
+    this.#userAccount = parent === null ? this : parent.#userAccount
   }
 
-  /** Opens an account for a resource that other users' traffic can fill. `name` appears in errors, such as `counter namespace views`. */
+  /**
+   * Returns the account of a resource that other users' traffic can fill. `name` appears in errors, such as `counter namespace views`.
+   * An empty account is forgotten, as in `MemoryPool.of`.
+   */
   resource(name: string): MemoryAccount {
-    return new MemoryAccount(this.#pool, this.user, this, name)
+    return this.#resources?.get(name) ?? new MemoryAccount(this.#pool, this.user, this, name)
   }
 
   /** The bytes that are left for new state. Negative if the account is over its limit. */
@@ -89,34 +97,35 @@ export class MemoryAccount extends ByteAccount {
 
   /**
    * Whether existing state may grow in the background, where a rejection would drop data or stall work. Such growth may use the pool's
-   * reserve, and its limit does not shrink when other users add state.
+   * reserve, and its limit does not shrink when other users add state. A false result counts as a rejection.
    */
   canGrow(bytes: number): boolean {
     const { limits, usedBytes: poolBytes } = this.#pool
     const capacityBytes = limits.capacityBytes()
     const userBytesMax = (capacityBytes * limits.userPercent(this.user)) / 100
-    return poolBytes + bytes <= capacityBytes && (this.#parent ?? this).usedBytes + bytes <= userBytesMax
+    const isPoolFull = poolBytes + bytes > capacityBytes
+    if (!isPoolFull && this.#userAccount.usedBytes + bytes <= userBytesMax) return true
+    limits.reject(isPoolFull ? 'budget' : 'user', this.user, this.#resource)
+    return false
   }
 
   /** Returns null if the bytes fit. Otherwise counts a rejection and returns the error text. */
   rejection(bytes: number): string | null {
     if (this.fits(bytes)) return null
-    const isUserFull = !(this.#parent ?? this).fits(bytes)
-    const level = bytes > this.#pool.freeBytes ? 'budget' : isUserFull ? 'user' : 'resource'
-    return this.#pool.limits.reject(level, this.user, this.#resource)
+    const { freeBytes, limits } = this.#pool
+    if (this.#parent === null) return limits.reject(bytes > freeBytes ? 'budget' : 'user', this.user, '')
+    return this.#parent.rejection(bytes) ?? limits.reject('resource', this.user, this.#resource)
   }
 
   override add(bytes: number): void {
     const wasEmpty = this.usedBytes === 0
     super.add(bytes)
-    if (this.#parent !== null || bytes === 0) return
-    if (wasEmpty) this.#pool.users.set(this.user, this)
-    else if (this.usedBytes === 0) this.#pool.users.delete(this.user)
+    if (wasEmpty === (this.usedBytes === 0)) return
+    const parent = this.#parent
+    if (parent !== null) parent.#resources ??= new Map()
+    const [siblings, name] =
+      parent === null ? [this.#pool.users, this.user] : [parent.#resources!, this.#resource]
+    if (wasEmpty) siblings.set(name, this)
+    else siblings.delete(name)
   }
-}
-
-/** An upper bound for the heap that a string's characters use. V8 needs two bytes each if any character is outside Latin-1. */
-export function textBytes(text: string): number {
-  for (let index = 0; index < text.length; index++) if (text.charCodeAt(index) > 0xff) return 2 * text.length
-  return text.length
 }

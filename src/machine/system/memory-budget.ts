@@ -19,6 +19,8 @@ export interface MemorySplit {
   readonly fences: number
   /** Records that wait to be written to other topics. */
   readonly outbox: number
+  /** Settings that every partition has a copy of. */
+  readonly settings: number
   /** Data that can be fetched again. */
   readonly cache: number
 }
@@ -36,7 +38,7 @@ export interface MemoryUsage {
   readonly capacityBytes: number
 }
 
-const DEFAULT_SPLIT: MemorySplit = { responses: 15, fences: 2, outbox: 15, cache: 0 }
+const DEFAULT_SPLIT: MemorySplit = { responses: 15, fences: 2, outbox: 15, settings: 0, cache: 0 }
 const STATE_RESERVE_PERCENT = 10
 
 /** The config that limits each level. */
@@ -81,6 +83,7 @@ export class MemoryBudget {
       responses: new MemoryPool(this.#limitsOf('responses')),
       fences: new MemoryPool(this.#limitsOf('fences')),
       outbox: new MemoryPool(this.#limitsOf('outbox')),
+      settings: new MemoryPool(this.#limitsOf('settings')),
       cache: new MemoryPool(this.#limitsOf('cache')),
     }
   }
@@ -112,4 +115,9 @@ export class MemoryBudget {
       level === 'resource' ? resource : user === NO_USER ? 'state without an owner' : `user ${user}`
     return `${subject} has used its share of the ${this.#service} service's memory (${LIMIT_CONFIGS[level]}=${percent}, ${budget})`
   }
+}
+
+/** Returns pools without limits, for a machine that runs outside a broker. */
+export function unlimitedMemory(): PartitionMemory {
+  return new MemoryBudget('', 1, UNLIMITED, { settings: 1, cache: 1 }).open()
 }

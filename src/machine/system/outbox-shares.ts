@@ -1,3 +1,4 @@
+import type { Uuid } from '../../base/uuid.ts'
 import type { MemoryPool } from './memory-account.ts'
 import { type Outbox, partitionKey } from './outbox.ts'
 import type { PartitionId } from './system-machine.ts'
@@ -50,6 +51,12 @@ export class OutboxShares {
     for (const target of this.#outbox.openTargets())
       if (!this.#isStalled(target, nowMs) && this.#isOverShare(target)) isCongested = true
     return isCongested
+  }
+
+  /** The topics that have a partition over its share, stalled or not. */
+  saturatedTopics(): ReadonlySet<Uuid> {
+    const targets = this.isBusy ? [...this.#outbox.openTargets()] : []
+    return new Set(targets.filter((target) => this.#isOverShare(target)).map(({ topicId }) => topicId))
   }
 
   blockedCount(nowMs: number): number {

@@ -205,7 +205,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
       serves: () => {
         agenda.start()
         for (const topicId of shell.topicIds()) void this.#forgetIfDeleted(topicId, shell, submit)
-        worker = this.#beginWorker(machine, runtime)
+        worker = this.#beginWorker(machine, shell, runtime)
       },
       close: () => {
         worker?.close()
@@ -232,11 +232,13 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
   /** Begins the worker of a machine that serves, where the system has any. */
   #beginWorker(
     machine: SystemMachine<Command, Event, Reply, Query>,
+    { shares }: Shell<Command, Event, Reply, Query>,
     runtime: InstanceRuntime<ShellCommand<Command>, Reply | ShellReply>,
   ): SystemWorker | undefined {
     const { access, beginWorker, environment, logger, lookups, sender, sourceTopics } = this.#options
     return beginWorker?.(machine, {
       submit: (command) => runtime.submit({ kind: 'command', command }) as Promise<Reply | Refused>,
+      saturatedTopics: () => shares.saturatedTopics(),
       sourceTopics: guardedTopics(sourceTopics!, access),
       lookups: guardedLookups(lookups!, access),
       access,

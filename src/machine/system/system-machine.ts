@@ -47,7 +47,7 @@ export interface Effect {
 
 /** Time, chance and the routes of records, as a decision of a system is given them. */
 export interface SystemNow extends Now {
-  /** The user name of the client that sent the command, also if another broker forwarded it. Null for work that no client requested. */
+  /** The user name of the client that sent the command, also if another broker forwarded it. For a digest, the owner of its topic. Null for other work. */
   readonly principal: string | null
   /**
    * Chooses the partition of a topic for a record, as Kafka's producers do: by its key, at random where it has none. `origin`: where the
@@ -134,8 +134,8 @@ export interface SystemMachine<Command, Event, Reply, Query = never> {
   resume?(now: SystemNow): SystemDecision<Command, Event, Reply>
   /** Must be there where the system has sources. A record of one, each once and in the order of its partition. Has no ticket, and nobody to answer. */
   take?(record: SourceRecord, now: SystemNow): SystemDecision<Command, Event, Reply>
-  /** Whether there is no memory for a slice with this digest. The source is then read again later; other sources continue. */
-  isFull?(digest: unknown): boolean
+  /** Whether `user`, the source's owner, has no memory for a digest. The source is then read again later; other sources continue. */
+  isFull?(digest: unknown, user: string | null): boolean
   /**
    * Takes its part of a digest in the place of records (see SourceDigest) by these events. null: it has to be told of each record by itself, and is then
    * asked again with a digest that is fine, which it takes.

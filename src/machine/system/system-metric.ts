@@ -8,7 +8,7 @@ export interface SystemMetric {
   readonly help: string
 }
 
-/** The value of a metric for one set of labels, in one machine. */
+/** The value of a metric for one set of labels, in one machine. A sample that lacks a label is added to the series `__other`. */
 export interface SystemSample {
   readonly labels: Readonly<Record<string, string>>
   readonly value: number

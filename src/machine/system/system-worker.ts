@@ -2,6 +2,7 @@ import type { Environment } from '../../base/environment.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import type { Keyring } from '../../base/keyring.ts'
 import type { Logger } from '../../base/logger.ts'
+import type { Uuid } from '../../base/uuid.ts'
 import type { Refused } from '../answers.ts'
 import type { GuardedLookups } from './guarded-topics.ts'
 import type { ServiceAccess } from './service-access.ts'
@@ -11,6 +12,8 @@ import type { SourceTopics } from './source-topics.ts'
 export interface WorkerSurroundings<Command, Reply> {
   /** Has a command decided by the machine whose worker it is. The state has changed when this returns; resolves when that is committed. */
   submit(command: Command): Promise<Reply | Refused>
+  /** The topics that have filled their share of the machine's outbox. Hold back records for them. */
+  saturatedTopics(): ReadonlySet<Uuid>
   readonly sourceTopics: SourceTopics
   readonly lookups: GuardedLookups
   readonly access: Pick<ServiceAccess, 'version' | 'denialOf' | 'mayWrite'>

@@ -2,6 +2,7 @@ import type { Int64 } from '../../../base/int64.ts'
 import type { SystemNow, TopicPositions } from '../../../machine/system/system-machine.ts'
 import type { CounterEvent } from '../counter-event.ts'
 import type { Namespace } from '../namespace.ts'
+import type { Reservations } from '../reservations.ts'
 import { type History, historyBytes, type Stretch, withDirect, wrappedSum } from './history.ts'
 
 /** The changes of one counter's history. */
@@ -20,16 +21,16 @@ const BEGUN_BYTES_MAX = 1024 * 1024
 export class HistoryChanges {
   readonly #now: SystemNow
   readonly #isDirect: boolean
-  /** The memory that is left for stretches. */
-  #roomBytes: number
+  readonly #memory: Reservations
+  #begunBytes = 0
   /** By namespace and name; null: the counter is deleted. */
   readonly #kept = new Map<string, Map<string, Kept | null>>()
   readonly #positions = new Map<string, TopicPositions | null>()
 
   /** `isDirect`: the changes come of requests, not of records. */
-  constructor(now: SystemNow, isDirect: boolean, roomBytes: number) {
+  constructor(now: SystemNow, isDirect: boolean, memory: Reservations) {
     this.#now = now
-    this.#roomBytes = Math.min(roomBytes, BEGUN_BYTES_MAX)
+    this.#memory = memory
     this.#isDirect = isDirect
   }
 
@@ -54,8 +55,9 @@ export class HistoryChanges {
     const next = this.#stretch(namespace, known, value)
     const history = last === undefined ? [next] : [last, next]
     const bytes = historyBytes(history)
-    if (bytes > this.#roomBytes) return goesOn
-    this.#roomBytes -= bytes
+    if (this.#begunBytes + bytes > BEGUN_BYTES_MAX || !this.#memory.reserveGrowth(namespace, bytes))
+      return goesOn
+    this.#begunBytes += bytes
     return { history, isNew: true, added: 0 }
   }
 

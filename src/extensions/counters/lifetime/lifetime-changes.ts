@@ -1,16 +1,16 @@
 import type { CounterEvent } from '../counter-event.ts'
 import type { Namespace } from '../namespace.ts'
+import type { NoRoom, Reservations } from '../reservations.ts'
 import { type CounterEnd, LIFETIME_BYTES } from './lifetime.ts'
 
 /** The changes of the times at which counters end that come of changes which are decided together. */
 export class LifetimeChanges {
-  /** The memory that is left. */
-  #roomBytes: number
+  readonly #memory: Reservations
   /** By namespace and name, ms since 1970; infinity: it does not end any more. */
   readonly #ends = new Map<string, Map<string, number>>()
 
-  constructor(roomBytes: number) {
-    this.#roomBytes = roomBytes
+  constructor(memory: Reservations) {
+    this.#memory = memory
   }
 
   /** The time at which a counter ends, ms since 1970; infinity: it does not. */
@@ -19,14 +19,14 @@ export class LifetimeChanges {
     return changed ?? known?.endMsOf(name) ?? Number.POSITIVE_INFINITY
   }
 
-  /** False: there is no room. */
-  end(namespace: string, known: Namespace | undefined, name: string, endMs: number): boolean {
+  /** Returns null on success. */
+  end(namespace: string, known: Namespace | undefined, name: string, endMs: number): NoRoom | null {
     if (this.endMsOf(namespace, known, name) === Number.POSITIVE_INFINITY) {
-      if (this.#roomBytes < LIFETIME_BYTES) return false
-      this.#roomBytes -= LIFETIME_BYTES
+      const rejection = this.#memory.reserve(namespace, LIFETIME_BYTES)
+      if (rejection !== null) return rejection
     }
     this.#set(namespace, name, endMs)
-    return true
+    return null
   }
 
   /** Has a counter not end any more. False: it would not have. */

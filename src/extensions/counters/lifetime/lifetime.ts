@@ -17,4 +17,4 @@ export interface Lifetime {
 }
 
 /** Memory of a lifetime and its moment, about. */
-export const LIFETIME_BYTES = 250
+export const LIFETIME_BYTES = 320

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { expectCheckpointLaw } from '../../../../test/support/checkpoint-law.ts'
+import { reservationsWith } from '../../../../test/support/memory-limits.ts'
 import { systemNow } from '../../../../test/support/system-now.ts'
-import { ByteAccount } from '../../../base/byte-account.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import type { Agenda } from '../../../machine/moments/agenda.ts'
@@ -221,8 +221,7 @@ it('counters end at the same times wherever their log begins anew', () => {
 })
 
 it('takes memory while it lasts, and is refused where there is none', () => {
-  const memory = new ByteAccount(1_000_000)
-  const lifetimes = new Lifetimes({ add: () => {} }, memory)
+  const lifetimes = new Lifetimes({ add: () => {} })
   const known = new Namespace()
   const used = [
     ['a', 10],
@@ -233,10 +232,10 @@ it('takes memory while it lasts, and is refused where there is none', () => {
     ['a', Number.POSITIVE_INFINITY],
   ].map((end) => {
     lifetimes.apply({ kind: 'ends', namespace: 'web', ends: [end as [string, number]] }, known)
-    return memory.usedBytes / LIFETIME_BYTES
+    return known.memory.usedBytes / LIFETIME_BYTES
   })
   expect(used).toEqual([1, 2, 2, 2, 1, 1])
-  const changes = new LifetimeChanges(LIFETIME_BYTES)
-  const ended = ['b', 'c', 'c', 'd'].map((name) => changes.end('web', known, name, 30))
+  const changes = new LifetimeChanges(reservationsWith(LIFETIME_BYTES))
+  const ended = ['b', 'c', 'c', 'd'].map((name) => changes.end('web', known, name, 30) === null)
   expect(ended).toEqual([true, true, true, false])
 })

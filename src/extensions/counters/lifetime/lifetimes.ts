@@ -1,4 +1,3 @@
-import type { ByteAccount } from '../../../base/byte-account.ts'
 import type { Agenda } from '../../../machine/moments/agenda.ts'
 import type { SystemNow } from '../../../machine/system/system-machine.ts'
 import type { CounterEvent } from '../counter-event.ts'
@@ -14,14 +13,12 @@ const SAID_MAX = 100
  */
 export class Lifetimes {
   readonly #agenda: Agenda
-  readonly #memory: ByteAccount
   /** By id. Those of counters that are gone or end earlier are missing: the agenda tells of them all the same. */
   readonly #moments = new Map<number, Moment>()
   #nextId = 0
 
-  constructor(agenda: Agenda, memory: ByteAccount) {
+  constructor(agenda: Agenda) {
     this.#agenda = agenda
-    this.#memory = memory
   }
 
   apply({ namespace, ends }: Extract<CounterEvent, { kind: 'ends' }>, known: Namespace): void {
@@ -37,17 +34,17 @@ export class Lifetimes {
       this.#moments.set(moment.id, moment)
       this.#agenda.add(endMs, moment.id)
       known.lifetimes.set(name, { endMs, moment })
-      this.#memory.add(LIFETIME_BYTES)
+      known.memory.add(LIFETIME_BYTES)
     }
   }
 
   /** Forgets the end of a counter that is gone, or does not end any more. */
-  forget({ lifetimes }: Namespace, name: string): void {
+  forget({ lifetimes, memory }: Namespace, name: string): void {
     const known = lifetimes.get(name)
     if (known === undefined) return
     this.#moments.delete(known.moment.id)
     lifetimes.delete(name)
-    this.#memory.add(-LIFETIME_BYTES)
+    memory.add(-LIFETIME_BYTES)
   }
 
   /** The name of a moment: the counter, and when that ends. */

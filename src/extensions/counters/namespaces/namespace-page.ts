@@ -12,7 +12,7 @@ export interface ListedNamespace {
   readonly settings: Settings | null
 }
 
-/** A page of the namespaces that one machine has counters or settings of. There are few enough to look at all at once. */
+/** A page of the namespaces that one machine has counters or settings of. The memory budget keeps them few enough to scan at once. */
 export function namespacePage(
   namespaces: StateMap<string, Namespace>,
   page: Page,

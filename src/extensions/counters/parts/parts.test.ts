@@ -1,13 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { expectCheckpointLaw } from '../../../../test/support/checkpoint-law.ts'
+import { limitedMemory } from '../../../../test/support/memory-limits.ts'
 import { seededRandom } from '../../../../test/support/seeded-random.ts'
 import { systemNow } from '../../../../test/support/system-now.ts'
-import { ByteAccount } from '../../../base/byte-account.ts'
 import { type Change, Changes } from '../changes.ts'
 import type { CounterCommand, CounterReply } from '../counter-command.ts'
 import { type CounterEvent, counterCodec } from '../counter-event.ts'
 import { CounterMachine } from '../machine.ts'
 import { Namespace } from '../namespace.ts'
+import { Reservations } from '../reservations.ts'
 import { SketchChanges } from '../sketches/sketch-changes.ts'
 import { Sketches } from '../sketches/sketches.ts'
 import { TraceKeeper } from '../trace-keeper.ts'
@@ -38,8 +39,8 @@ class Cluster {
 
   /** The namespace of its counter, as its log says it. */
   get namespace(): Namespace {
-    const known = new Namespace()
-    const keeper = new TraceKeeper(new ByteAccount(0))
+    const known = new Namespace(limitedMemory(0).state.of(null))
+    const keeper = new TraceKeeper()
     for (const event of this.events)
       if (event.kind === 'counted') for (const [name, value] of event.counts) known.counts.set(name, value)
       else keeper.apply(event, known)
@@ -119,14 +120,14 @@ describe('clusters that count together', () => {
   it('go on where there is no more memory for others', () => {
     const here = new Cluster()
     here.merge('there', { epoch: 1, up: 5, down: 0 })
-    const memory = new ByteAccount(0)
-    const sketches = new SketchChanges(new Sketches(memory), 0)
     const known = new Map([['web', here.namespace]])
-    const changes = new Changes(known, 0, new TraceKeeper(memory).begin(systemNow(), true), sketches)
+    const memory = new Reservations(limitedMemory(0).state, known)
+    const sketches = new SketchChanges(new Sketches(), memory)
+    const changes = new Changes(known, memory, new TraceKeeper().begin(systemNow(), true, memory), sketches)
     const merge = (name: string, origin: string) =>
       changes.make('web', { kind: 'merge', name, origin, part: { epoch: 1, up: 7, down: 0 } }, 0)
     expect(merge('home', 'there')).toEqual({ value: 7 })
-    expect([merge('home', 'elsewhere'), merge('about', 'there')]).toEqual([
+    expect([merge('home', 'elsewhere'), merge('about', 'there')]).toMatchObject([
       { fault: 'no-room' },
       { fault: 'no-room' },
     ])

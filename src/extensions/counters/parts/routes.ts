@@ -7,7 +7,7 @@ import { machineKeyOf, NAMESPACE } from '../counter-name.ts'
 import { Counters } from '../counters.ts'
 import { notFound, pathFault, problem, refusedProblem } from '../problem.ts'
 import { DOCS } from '../route-docs.ts'
-import { FAULTS, OF_EVERY, WRITING } from '../routes.ts'
+import { faultText, OF_EVERY, WRITING } from '../routes.ts'
 import { COUNTER_PARAMETERS } from '../shapes.ts'
 import { amountOf, type Part } from './parts.ts'
 import { BROUGHT_PART, MERGED, PARTS } from './shapes.ts'
@@ -59,7 +59,8 @@ async function show(port: Port, { parameters }: HttpRequest): Promise<HttpAnswer
   if (await port.isUnused()) return notFound(namespace, name)
   const reply = await port.submit(machineKeyOf(namespace, name), { kind: 'parts', namespace, name }, null)
   if (isRefused(reply)) return refusedProblem(reply)
-  const { parts } = reply as Extract<CounterReply, { parts: unknown }>
+  const { parts, limit } = reply as Extract<CounterReply, { parts: unknown }>
+  if (limit !== undefined) return problem('not-counted', `${limit}: delete unused counters`)
   if (parts === null) return notFound(namespace, name)
   const imported = parts.imported.map(([origin, part]) => [origin, bodyOf(part)])
   return jsonAnswer(200, { name, own: bodyOf(parts.own!), imported: Object.fromEntries(imported) })
@@ -85,6 +86,6 @@ async function merge(counters: Counters, request: HttpRequest): Promise<HttpAnsw
   if (isRefused(changed))
     return refusedProblem(changed, 'send the request again (repeating a merge does not count twice)')
   const [result] = changed
-  if ('fault' in result!) return problem('not-counted', FAULTS[result.fault])
+  if ('fault' in result!) return problem('not-counted', faultText(result))
   return jsonAnswer(200, { name, value: String(result!.value) })
 }

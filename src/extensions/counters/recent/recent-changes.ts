@@ -1,7 +1,9 @@
 import { RecentSketch } from '../../../base/sketch/recent-sketch.ts'
 import type { CounterEvent } from '../counter-event.ts'
 import type { Namespace } from '../namespace.ts'
+import type { Reservations } from '../reservations.ts'
 import type { Note, Union } from '../sketches/sketch-changes.ts'
+import { RECENT_BYTES } from './recents.ts'
 
 /** Memory that an element takes at most, and a union. */
 const ELEMENT_BYTES = 10
@@ -19,14 +21,13 @@ interface Added {
 /** The changes of what is known of when elements were added that come of changes which are decided together. */
 export class RecentChanges {
   readonly #nowS: number
-  /** The memory that is left. */
-  #roomBytes: number
+  readonly #memory: Reservations
   /** By namespace and name; `deleted`: the counter is, `dropped`: for lack of room. */
   readonly #added = new Map<string, Map<string, Added | 'deleted' | 'dropped'>>()
 
-  constructor(nowMs: number, roomBytes: number) {
+  constructor(nowMs: number, memory: Reservations) {
     this.#nowS = Math.floor(nowMs / 1_000)
-    this.#roomBytes = roomBytes
+    this.#memory = memory
   }
 
   /** Notes elements of a counter, of which it is kept when they are added. */
@@ -42,8 +43,9 @@ export class RecentChanges {
       if ((added.seen.get(mark) ?? -1) >= atS || added.before?.knows(mark, atS) === true) return
       added.seen.set(mark, atS)
     }
-    this.#roomBytes -= change.kind === 'union' ? UNION_BYTES : ELEMENT_BYTES
-    if (this.#roomBytes < 0) this.#added.get(namespace)!.set(name, 'dropped')
+    const isNew = added.before === null && added.seen.size + added.unions.length === 1
+    const bytes = (change.kind === 'union' ? UNION_BYTES : ELEMENT_BYTES) + (isNew ? RECENT_BYTES : 0)
+    if (!this.#memory.reserveGrowth(namespace, bytes)) this.#added.get(namespace)!.set(name, 'dropped')
   }
 
   /** Notes that a counter is gone. */

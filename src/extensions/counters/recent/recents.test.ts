@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { expectCheckpointLaw } from '../../../../test/support/checkpoint-law.ts'
+import { reservationsWith } from '../../../../test/support/memory-limits.ts'
 import { seededRandom } from '../../../../test/support/seeded-random.ts'
 import { systemNow } from '../../../../test/support/system-now.ts'
 import { markOf } from '../../../base/sketch/element-mark.ts'
@@ -11,7 +12,7 @@ import { CounterMachine } from '../machine.ts'
 import { Namespace } from '../namespace.ts'
 import type { Note } from '../sketches/sketch-changes.ts'
 import { RecentChanges } from './recent-changes.ts'
-import { Recents } from './recents.ts'
+import { RECENT_BYTES, Recents } from './recents.ts'
 
 const START_S = 20_000 * 86_400
 
@@ -147,19 +148,18 @@ it('where there is no more room the elements of a counter are forgotten, and it 
   const namespace = new Namespace()
   const recents = new Recents()
   const add = (roomBytes: number, elements: number): readonly string[] => {
-    const changes = new RecentChanges(START_S * 1_000, roomBytes)
+    const changes = new RecentChanges(START_S * 1_000, reservationsWith(roomBytes))
     for (let index = 0; index < elements; index++) changes.add('web', namespace, visit('a', index))
     const events = [...changes.events()]
     for (const event of events) recents.apply(event as Parameters<Recents['apply']>[0], namespace)
     return events.map(({ kind }) => kind)
   }
-  const before = recents.roomBytes
-  expect(add(1_000, 100)).toEqual(['seen'])
-  expect(before - recents.roomBytes).toBe(namespace.recents.get('a')!.byteLength)
+  expect(add(1_000 + RECENT_BYTES, 100)).toEqual(['seen'])
+  expect(namespace.memory.usedBytes - RECENT_BYTES).toBe(namespace.recents.get('a')!.byteLength)
   expect(add(1_000, 100)).toEqual([])
   expect(add(1_000, 201)).toEqual(['recent'])
-  expect(before - recents.roomBytes).toBe(new RecentSketch().byteLength)
+  expect(namespace.memory.usedBytes - RECENT_BYTES).toBe(new RecentSketch().byteLength)
   expect(recents.since(namespace, 'a', 0).sinceS).toBe(START_S + 1)
   recents.forget(namespace, 'a')
-  expect(recents.roomBytes).toBe(before)
+  expect(namespace.memory.usedBytes).toBe(0)
 })

@@ -1,12 +1,11 @@
-import { ByteAccount } from '../../../base/byte-account.ts'
 import { RecentSketch } from '../../../base/sketch/recent-sketch.ts'
 import { UniqueSketch } from '../../../base/sketch/unique-sketch.ts'
 import type { CounterEvent } from '../counter-event.ts'
 import type { Namespace } from '../namespace.ts'
 import type { RecentEvent } from './recent-event.ts'
 
-/** Memory for what is known of when elements were added. */
-const RECENT_BYTES_MAX = 128 * 1024 * 1024
+/** The memory of a sketch, without its elements. */
+export const RECENT_BYTES = 500
 
 /** The different elements that were added to a counter since a time. */
 export interface RecentElements {
@@ -21,13 +20,6 @@ export interface RecentElements {
  * a counter of which nothing is kept has had no elements since.
  */
 export class Recents {
-  readonly #memory = new ByteAccount(RECENT_BYTES_MAX)
-
-  /** The memory that is left. */
-  get roomBytes(): number {
-    return this.#memory.capacityBytes - this.#memory.usedBytes
-  }
-
   /** The elements since a time, or since a later one where it is not known of all. */
   since(known: Namespace, name: string, atS: number): RecentElements {
     const sketch = known.recents.get(name) ?? new RecentSketch()
@@ -38,16 +30,16 @@ export class Recents {
   apply(event: RecentEvent, known: Namespace): void {
     const { name } = event
     const before = known.recents.get(name)
-    const beforeBytes = before?.byteLength ?? 0
+    const beforeBytes = bytesOf(before)
     const sketch =
       event.kind === 'recent' ? RecentSketch.unpacked(event.packed) : (before ?? new RecentSketch())
     if (event.kind !== 'recent') addTo(sketch, event)
     known.recents.set(name, sketch)
-    this.#memory.add(sketch.byteLength - beforeBytes)
+    known.memory.add(bytesOf(sketch) - beforeBytes)
   }
 
-  forget({ recents }: Namespace, name: string): void {
-    this.#memory.add(-(recents.get(name)?.byteLength ?? 0))
+  forget({ recents, memory }: Namespace, name: string): void {
+    memory.add(-bytesOf(recents.get(name)))
     recents.delete(name)
   }
 
@@ -56,6 +48,10 @@ export class Recents {
     for (const [name, sketch] of recents.entriesOfNow())
       yield { kind: 'recent', namespace, name, packed: sketch.packed() }
   }
+}
+
+function bytesOf(sketch: RecentSketch | undefined): number {
+  return sketch === undefined ? 0 : RECENT_BYTES + sketch.byteLength
 }
 
 function addTo(sketch: RecentSketch, event: Exclude<RecentEvent, { kind: 'recent' }>): void {

@@ -1,3 +1,4 @@
+import type { Principal } from '../../../base/access.ts'
 import type { Int64 } from '../../../base/int64.ts'
 import { type RespCall, type RespLine, type RespValue, respError } from '../../../base/resp-command.ts'
 import { isRefused, type Refused } from '../../../machine/answers.ts'
@@ -10,12 +11,11 @@ import { CounterKeys, type NamedCounter } from './counter-key.ts'
 /** The error for an argument that is no whole number. */
 export const NO_NUMBER = respError('ERR value is not an integer or out of range')
 
-const FAULTS: Readonly<Record<ChangeFault, RespLine | null>> = {
-  overflow: respError('ERR increment or decrement would overflow'),
-  'no-room': respError(
-    'OOM the counter service has reached its memory or namespace limit; delete unused counters',
-  ),
-  'not-there': null,
+const OVERFLOW = respError('ERR increment or decrement would overflow')
+
+/** A counter, and the user that named it in a command. */
+export interface AskedCounter extends NamedCounter {
+  readonly principal: Principal
 }
 
 const REFUSALS = respRefusals('counters', 'the counter service is overloaded', 'counted')
@@ -35,13 +35,17 @@ export class AskedCounters {
   /** Replies with the new value of the counter that the first argument names. */
   add(call: RespCall, by: Int64): RespValue | Promise<RespValue> {
     const counter = this.#keys.read(call, 0)
-    return 'sign' in counter ? counter : this.#ask(counter, { kind: 'add', name: counter.name, by }, numberOf)
+    return 'sign' in counter
+      ? counter
+      : this.#ask(counter, call.principal, { kind: 'add', name: counter.name, by }, numberOf)
   }
 
   /** Replies with the value of the counter that the first argument names. */
   get(call: RespCall): RespValue | Promise<RespValue> {
     const counter = this.#keys.read(call, 0)
-    return 'sign' in counter ? counter : this.#ask(counter, { kind: 'get', name: counter.name }, String)
+    return 'sign' in counter
+      ? counter
+      : this.#ask(counter, call.principal, { kind: 'get', name: counter.name }, String)
   }
 
   /** Replies with the value of each counter that is named. */
@@ -72,31 +76,44 @@ export class AskedCounters {
       counters.push(counter)
     }
     const replies = await Promise.all(
-      counters.map((counter) => this.#ask(counter, changeOf(counter.name), replyOf)),
+      counters.map((counter) => this.#ask(counter, call.principal, changeOf(counter.name), replyOf)),
     )
     return replies.find(isError) ?? replies
   }
 
   /** The counter that an argument names, or the error to answer. */
-  counterOf(call: RespCall, index: number): NamedCounter | RespLine {
-    return this.#keys.read(call, index)
+  counterOf(call: RespCall, index: number): AskedCounter | RespLine {
+    const counter = this.#keys.read(call, index)
+    return 'sign' in counter ? counter : { ...counter, principal: call.principal }
   }
 
   /** Has changes of a counter decided in their order. Replies with 1 where one of them has changed it, else 0. */
-  async change(counter: NamedCounter, changes: readonly Change[]): Promise<RespValue> {
-    const replies = await Promise.all(changes.map((change) => this.#ask(counter, change, numberOf)))
+  async change(counter: AskedCounter, changes: readonly Change[]): Promise<RespValue> {
+    const replies = await Promise.all(
+      changes.map((change) => this.#ask(counter, counter.principal, change, numberOf)),
+    )
     return replies.find(isError) ?? (replies.includes(1) ? 1 : 0)
   }
 
-  #ask({ namespace, machineKey }: NamedCounter, change: Change, replyOf: ReplyOf): Promise<RespValue> {
+  #ask(
+    { namespace, machineKey }: NamedCounter,
+    principal: Principal,
+    change: Change,
+    replyOf: ReplyOf,
+  ): Promise<RespValue> {
     return new Promise((resolve, reject) => {
       const answer = (changed: Changed | Refused): void => {
         if ('value' in changed) resolve(replyOf(changed.value, changed.packed))
-        else resolve(isRefused(changed) ? REFUSALS[changed.refused] : FAULTS[changed.fault])
+        else resolve(isRefused(changed) ? REFUSALS[changed.refused] : faultReply(changed))
       }
-      this.#groups.ask(machineKey, { namespace, change, answer, fail: reject })
+      this.#groups.ask(machineKey, { namespace, change, principal, answer, fail: reject })
     })
   }
+}
+
+function faultReply(changed: ChangeFault): RespLine | null {
+  if (changed.fault === 'no-room') return respError(`OOM ${changed.detail}`)
+  return changed.fault === 'overflow' ? OVERFLOW : null
 }
 
 function numberOf(value: Int64): RespValue {

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { settled } from '../../../../test/support/turns.ts'
+import { ANONYMOUS } from '../../../base/access.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { SystemPort } from '../../../machine/system/system.ts'
 import type { Change } from '../changes.ts'
@@ -19,7 +20,13 @@ it('each change of a group has the answer that the machine gives for it, which i
   const group = new CommitGroup(port, environment, '0')
   const answers: unknown[] = []
   const ask = (change: Change) =>
-    group.ask({ namespace: 'web', change, answer: (answer) => void answers.push(answer), fail: () => {} })
+    group.ask({
+      principal: ANONYMOUS,
+      namespace: 'web',
+      change,
+      answer: (answer) => void answers.push(answer),
+      fail: () => {},
+    })
   environment.inOneTurn(() => {
     ask({ kind: 'add', name: 'home', by: 1 })
     ask({ kind: 'delete', name: 'about' })
@@ -53,6 +60,7 @@ function rig() {
     environment.inOneTurn(() => {
       for (let left = count; left > 0; left--)
         group.ask({
+          principal: ANONYMOUS,
           namespace: 'web',
           change: { kind: 'add', name: 'home', by: 1 },
           answer: () => void answered++,

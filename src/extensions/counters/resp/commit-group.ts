@@ -1,3 +1,4 @@
+import type { Principal } from '../../../base/access.ts'
 import type { Environment, Timer } from '../../../base/environment.ts'
 import type { Refused } from '../../../machine/answers.ts'
 import type { SystemPort } from '../../../machine/system/system.ts'
@@ -11,6 +12,7 @@ export type CounterPort = SystemPort<CounterCommand, CounterReply, CounterQuery>
 export interface AskedChange {
   readonly namespace: string
   readonly change: Change
+  readonly principal: Principal
   readonly answer: (changed: Changed | Refused) => void
   readonly fail: (error: unknown) => void
 }
@@ -23,6 +25,7 @@ const WAIT_MS_MIN = 1
 const WAIT_MS_MAX = 5
 /** The turns without a newcomer after which nobody is waited for where commits are fast. */
 const QUIET_TURNS = 3
+const CREATING: ReadonlySet<Change['kind']> = new Set(['add', 'note', 'union'])
 
 /**
  * The changes that one machine is asked for, a group at a time: what comes while one is on its way to the disk goes with the next. Who has
@@ -117,7 +120,9 @@ export class CommitGroup {
       for (const { answer } of asked) answer({ fault: 'not-there' })
       return
     }
-    const changed = await decidedChanges(this.#port, this.#machineKey, namespace, changes)
+    // The principal only decides who is charged for a new namespace, so a reader must not be chosen.
+    const { principal } = asked.find(({ change }) => CREATING.has(change.kind)) ?? asked[0]!
+    const changed = await decidedChanges(this.#port, this.#machineKey, namespace, changes, { principal })
     for (const [index, { answer }] of asked.entries()) answer(changed[index]!)
   }
 }

@@ -3,8 +3,8 @@ import { markOf } from '../../../base/sketch/element-mark.ts'
 import type { UniqueSketch } from '../../../base/sketch/unique-sketch.ts'
 import type { Change } from '../changes.ts'
 import type { Unions } from '../sketches/unions.ts'
-import type { AskedCounters } from './asked-counters.ts'
-import { type NamedCounter, rightsOnKeys } from './counter-key.ts'
+import type { AskedCounter, AskedCounters } from './asked-counters.ts'
+import { rightsOnKeys } from './counter-key.ts'
 
 /** Of the first key. */
 const WRITING = rightsOnKeys('write', 0, 1)
@@ -43,8 +43,8 @@ export function uniqueCommands(counters: AskedCounters, unions: Unions): readonl
         const target = counters.counterOf(call, 0)
         const union = await unionOf(counters, unions, call)
         if ('sign' in union) return union
-        const { name } = target as NamedCounter
-        const reply = await counters.change(target as NamedCounter, [
+        const { name } = target as AskedCounter
+        const reply = await counters.change(target as AskedCounter, [
           { kind: 'union', name, packed: union.packed() },
         ])
         return typeof reply === 'number' ? RESP_OK : reply

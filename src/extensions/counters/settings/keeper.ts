@@ -1,4 +1,5 @@
 import { versionFault } from '../../../base/version-condition.ts'
+import type { MemoryPool } from '../../../machine/system/memory-account.ts'
 import type { SystemDecision, SystemNow } from '../../../machine/system/system-machine.ts'
 import type { CounterEvent } from '../counter-event.ts'
 import type { Namespace } from '../namespace.ts'
@@ -20,8 +21,8 @@ type Decision = SystemDecision<
 >
 type Configured = Extract<CounterEvent, { kind: 'configured' }>
 
-/** The most namespaces with settings. */
-const CONFIGURED_MAX = 1_000
+/** The memory of a namespace's settings and its expiry timer. */
+const SETTINGS_BYTES = 1_000
 
 /** The most namespaces that one command adopts from a snapshot. */
 const ADOPTED_MAX = 500
@@ -33,13 +34,14 @@ export class SettingsKeeper {
   /** The namespaces that have settings. */
   readonly #names = new Set<string>()
   readonly #namespaces: Pick<ReadonlyMap<string, Namespace>, 'get'>
-  #configuredCount = 0
+  readonly #memory: MemoryPool
   /** The number of the last change. */
   #revision = 0
   /** The last namespace that has lost its settings: what was given before that is not to come back late. */
   #cleared: Configured | null = null
 
-  constructor(namespaces: Pick<ReadonlyMap<string, Namespace>, 'get'>) {
+  constructor(namespaces: Pick<ReadonlyMap<string, Namespace>, 'get'>, memory: MemoryPool) {
+    this.#memory = memory
     this.#namespaces = namespaces
   }
 
@@ -62,8 +64,9 @@ export class SettingsKeeper {
     if (command.kind === 'configure') {
       const fault = faultOf(command, before)
       if (fault !== null) return reply({ changed: fault })
-      if (given !== null && before === null && this.#configuredCount >= CONFIGURED_MAX)
-        return reply({ tooMany: CONFIGURED_MAX })
+      const isNew = given !== null && (before === null || before.owner?.name !== command.owner?.name)
+      const tooMany = isNew ? this.#memory.of(command.owner?.name).rejection(SETTINGS_BYTES) : null
+      if (tooMany !== null) return reply({ tooMany })
     }
     const revision = command.kind === 'adopt' ? command.revision : this.#revision + 1
     const nowS = Math.floor(now.wallMs / 1_000)
@@ -126,7 +129,8 @@ export class SettingsKeeper {
     this.#revision = Math.max(this.#revision, revision)
     if (given === null && revision > (this.#cleared?.revision ?? 0)) this.#cleared = event
     if (revision < (known.settings?.revision ?? 0)) return
-    this.#configuredCount += Number(given !== null) - Number(known.settings !== null)
+    if (known.settings !== null) this.#memory.of(known.settings.owner?.name).add(-SETTINGS_BYTES)
+    if (given !== null) this.#memory.of(event.owner?.name).add(SETTINGS_BYTES)
     known.settings = given === null ? null : new HeldSettings(given, event)
     if (given === null) this.#names.delete(event.namespace)
     else this.#names.add(event.namespace)

@@ -105,10 +105,7 @@ async function change(
   const decided = settingsOf(reply)
   if ('changed' in decided) return changedProblem(decided.changed)
   if ('tooMany' in decided)
-    return problem(
-      'too-many-namespaces',
-      `the maximum of ${decided.tooMany} counter namespaces with settings has been reached; delete unused settings`,
-    )
+    return problem('too-many-namespaces', `${decided.tooMany}: delete unused namespace settings`)
   const { revision } = decided
   // It is decided, whoever has the lock by now.
   const { fence: _, ...unfenced } = request

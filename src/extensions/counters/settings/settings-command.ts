@@ -50,7 +50,8 @@ export type SnapshotReply =
 export type SettingsReply =
   /** They are not of the version that the command names. */
   | { readonly changed: string }
-  | { readonly tooMany: number }
+  /** The text names the memory limit that was reached. */
+  | { readonly tooMany: string }
   /** The settings as they were, and the number of the change. */
   | { readonly before: HeldSettings | null; readonly revision: number; readonly denial?: string }
 

@@ -9,7 +9,7 @@ import { nameFault } from '../counter-name.ts'
 import { Counters } from '../counters.ts'
 import { notFound, pathFault, problem, refusedProblem } from '../problem.ts'
 import { DOCS } from '../route-docs.ts'
-import { advice, behindProblem, FAULTS, OF_EVERY, valueIn, WRITING, windowOf } from '../routes.ts'
+import { advice, behindProblem, faultText, OF_EVERY, valueIn, WRITING, windowOf } from '../routes.ts'
 import { COUNTER_PARAMETERS } from '../shapes.ts'
 import { readElements, readItems, readValues } from './bodies.ts'
 import {
@@ -128,7 +128,7 @@ async function note(
   const changed = await counters.change(namespace, changes, request)
   if (isRefused(changed)) return refusedProblem(changed, advice(request))
   const refused = changed.find((one) => 'fault' in one)
-  if (refused !== undefined) return problem('not-counted', FAULTS[refused.fault])
+  if (refused !== undefined) return problem('not-counted', faultText(refused))
   return jsonAnswer(200, { name, ...told(changed) })
 }
 

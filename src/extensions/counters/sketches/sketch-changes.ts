@@ -1,8 +1,9 @@
 import type { Sketch } from '../../../base/sketch/sketch.ts'
 import { UniqueSketch } from '../../../base/sketch/unique-sketch.ts'
+import type { NoRoom, Reservations } from '../reservations.ts'
 import type { SketchEvent } from './sketch-event.ts'
 import { NOTHING, type SketchKey, type SketchKind, unpackedSketch } from './sketch-kind.ts'
-import { SKETCH_BYTES, type Sketches } from './sketches.ts'
+import { type Sketches, sketchBytes } from './sketches.ts'
 
 /** An addition to a sketch of a counter. */
 export interface Note {
@@ -24,7 +25,7 @@ export interface Union {
 }
 
 /** The result of an addition: 1 where the sketch is another by it, else 0. */
-type Noting = { readonly value: 0 | 1 } | { readonly fault: 'no-room' }
+type Noting = { readonly value: 0 | 1 } | NoRoom
 
 /** A sketch that something was added to. */
 interface Open {
@@ -47,13 +48,12 @@ interface OfCounter {
 /** Additions to sketches that are decided together. One that changes nothing is not written down. */
 export class SketchChanges {
   readonly #sketches: Sketches
-  /** The memory that is left. */
-  #roomBytes: number
+  readonly #memory: Reservations
   readonly #counters = new Map<string, OfCounter>()
 
-  constructor(sketches: Sketches, roomBytes: number) {
+  constructor(sketches: Sketches, memory: Reservations) {
     this.#sketches = sketches
-    this.#roomBytes = Math.max(0, roomBytes)
+    this.#memory = memory
   }
 
   note(namespace: string, { name, sketch: kind, key, by }: Note): Noting {
@@ -61,8 +61,9 @@ export class SketchChanges {
     const growth = sketch.growthOf(key, by)
     if (growth === null) return { value: 0 }
     const known = additions.get(key)
-    if (known === undefined && !this.#take(growth + (isKept || additions.size > 0 ? 0 : SKETCH_BYTES)))
-      return { fault: 'no-room' }
+    const bytes = growth + (isKept || additions.size > 0 ? 0 : sketchBytes(name))
+    const rejection = known === undefined ? this.#memory.reserve(namespace, bytes) : null
+    if (rejection !== null) return rejection
     additions.set(key, (known ?? 0) + by)
     return { value: known === undefined ? 1 : 0 }
   }
@@ -73,7 +74,8 @@ export class SketchChanges {
     const beforeBytes = sketch.byteLength
     sketch.merge(UniqueSketch.unpacked(packed))
     if (sketch.packed().equals(before)) return { value: 0 }
-    if (!this.#take(sketch.byteLength - beforeBytes + SKETCH_BYTES)) return { fault: 'no-room' }
+    const rejection = this.#memory.reserve(namespace, sketch.byteLength - beforeBytes + sketchBytes(name))
+    if (rejection !== null) return rejection
     this.#of(namespace, name).open.set('uniques', { sketch, isKept: false, additions: new Map() })
     return { value: 1 }
   }
@@ -90,11 +92,6 @@ export class SketchChanges {
     const counter = this.#of(namespace, name)
     counter.isEmptied = true
     counter.open.clear()
-  }
-  #take(bytes: number): boolean {
-    if (bytes > this.#roomBytes) return false
-    this.#roomBytes -= bytes
-    return true
   }
 
   #of(namespace: string, name: string): OfCounter {

@@ -1,15 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { expectCheckpointLaw } from '../../../../test/support/checkpoint-law.ts'
+import { limitedMemory } from '../../../../test/support/memory-limits.ts'
 import { systemNow } from '../../../../test/support/system-now.ts'
-import { ByteAccount } from '../../../base/byte-account.ts'
 import { markOf } from '../../../base/sketch/element-mark.ts'
 import { UniqueSketch } from '../../../base/sketch/unique-sketch.ts'
 import type { Change } from '../changes.ts'
 import { type CounterEvent, counterCodec } from '../counter-event.ts'
 import { CounterMachine } from '../machine.ts'
-import { type Note, SketchChanges } from './sketch-changes.ts'
+import type { Note } from './sketch-changes.ts'
 import type { SketchKey, SketchKind } from './sketch-kind.ts'
-import { Sketches } from './sketches.ts'
 
 const visit = (name: string, visitor: string | number): Note => {
   const key = markOf(Buffer.from(`${visitor}`))
@@ -21,7 +20,7 @@ function make(machine: CounterMachine, ...changes: readonly Change[]) {
   machine.decide({ kind: 'change', namespace: 'web', changes }, 0, systemNow())
   const { events, replies } = machine.decide({ kind: 'settle' }, -1, systemNow())
   for (const event of events) machine.apply(event)
-  return { events, changed: (replies![0]!.reply as { changed: unknown }).changed }
+  return { events, changed: (replies![0]!.reply as { changed: readonly object[] }).changed }
 }
 
 const add = (sketch: SketchKind, key: SketchKey, by = 1): Note => ({
@@ -69,20 +68,17 @@ describe('the sketches of counters', () => {
   })
 
   it('take no more than there is room for, but all that needs none', () => {
-    const memory = new ByteAccount(100_000)
-    const sketches = new Sketches(memory)
-    for (let index = 0; memory.usedBytes <= memory.capacityBytes; index++) {
-      const changes = new SketchChanges(sketches, memory.capacityBytes - memory.usedBytes)
-      if ('fault' in changes.note('web', visit(`${index >> 14}`, index))) break
-      for (const event of changes.events()) sketches.apply(event)
-    }
-    expect(memory.usedBytes).toBeGreaterThan(99_000)
-    expect(memory.usedBytes).toBeLessThanOrEqual(100_000)
-    const full = new SketchChanges(sketches, 0)
-    expect(full.note('web', visit('new', 1))).toEqual({ fault: 'no-room' })
-    const isTaken = Array.from({ length: 100 }, (_, index) => full.note('web', visit('0', `new ${index}`)))
+    const memory = limitedMemory(100_000)
+    const machine = new CounterMachine(undefined, memory)
+    const note = (change: Note) => make(machine, change).changed[0]!
+    for (let index = 0; 'value' in note(visit(`${index >> 14}`, index)); index++);
+    expect(memory.state.usedBytes).toBeGreaterThan(98_000)
+    expect(memory.state.usedBytes).toBeLessThanOrEqual(100_000)
+    memory.state.add(2_000)
+    expect(note(visit('new', 1))).toMatchObject({ fault: 'no-room' })
+    const isTaken = Array.from({ length: 100 }, (_, index) => note(visit('0', `new ${index}`)))
     expect(isTaken).toContainEqual({ value: 1 })
-    expect(isTaken).not.toContainEqual({ fault: 'no-room' })
+    expect(isTaken).not.toContainEqual(expect.objectContaining({ fault: 'no-room' }))
   })
 
   it('of very long names are decided before they are more than a batch has room for', () => {

@@ -1,8 +1,8 @@
-import type { ByteAccount } from '../../../base/byte-account.ts'
 import type { Sketch } from '../../../base/sketch/sketch.ts'
 import { StateMap } from '../../../machine/state-map.ts'
 import type { SystemSample } from '../../../machine/system/system-metric.ts'
 import type { CounterEvent } from '../counter-event.ts'
+import type { Namespace } from '../namespace.ts'
 import type { SketchEvent } from './sketch-event.ts'
 import { NOTHING, SKETCH_KINDS, type SketchKey, type SketchKind, unpackedSketch } from './sketch-kind.ts'
 
@@ -15,18 +15,15 @@ interface Kept {
 }
 
 /** Memory of a sketch beside what was added to it. */
-export const SKETCH_BYTES = 500
+export function sketchBytes(name: string): number {
+  return 600 + 4 * name.length
+}
 
 /** The sketches of all counters that one machine owns. */
 export class Sketches {
   readonly #all = new StateMap<string, Kept>()
-  readonly #memory: ByteAccount
   /** The number of sketches of each kind. */
   readonly #counts = new Map(SKETCH_KINDS.map((kind) => [kind, 0]))
-
-  constructor(memory: ByteAccount) {
-    this.#memory = memory
-  }
 
   find(kind: SketchKind, namespace: string, name: string): Sketch<SketchKey> | undefined {
     return this.#all.get(idOf(kind, namespace, name))?.sketch
@@ -43,20 +40,21 @@ export class Sketches {
   }
 
   /** True: the event is about nothing else. */
-  apply(event: CounterEvent): event is SketchEvent {
+  apply(event: CounterEvent, known: Namespace): event is SketchEvent {
     switch (event.kind) {
       case 'deleted':
       case 'emptied':
-        for (const kind of SKETCH_KINDS) this.#delete(idOf(kind, event.namespace, event.name))
+        for (const kind of SKETCH_KINDS) this.#delete(idOf(kind, event.namespace, event.name), known)
         return event.kind === 'emptied'
       case 'sketched': {
         const { sketch: kind, namespace, name, packed } = event
         const id = idOf(kind, namespace, name)
-        this.#delete(id)
+        this.#delete(id, known)
         const sketch = unpackedSketch(kind, packed)
         this.#all.set(id, { namespace, name, kind, sketch })
         this.#counts.set(kind, this.#counts.get(kind)! + 1)
-        this.#memory.add(SKETCH_BYTES + sketch.byteLength)
+        known.sketchCount++
+        known.memory.add(sketchBytes(name) + sketch.byteLength)
         return true
       }
       case 'noted': {
@@ -64,7 +62,7 @@ export class Sketches {
         if (sketch === undefined) return true
         const before = sketch.byteLength
         for (const [key, by] of event.additions) sketch.add(key, by)
-        this.#memory.add(sketch.byteLength - before)
+        known.memory.add(sketch.byteLength - before)
         return true
       }
       default:
@@ -72,12 +70,13 @@ export class Sketches {
     }
   }
 
-  #delete(id: string): void {
+  #delete(id: string, namespace: Namespace): void {
     const known = this.#all.get(id)
     if (known === undefined) return
     this.#all.delete(id)
     this.#counts.set(known.kind, this.#counts.get(known.kind)! - 1)
-    this.#memory.add(-SKETCH_BYTES - known.sketch.byteLength)
+    namespace.sketchCount--
+    namespace.memory.add(-sketchBytes(known.name) - known.sketch.byteLength)
   }
 
   *checkpoint(): Generator<SketchEvent, void, undefined> {

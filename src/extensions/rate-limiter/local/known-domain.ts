@@ -18,7 +18,7 @@ interface DomainOptions {
   readonly environment: Environment
   /** See Exchange. */
   readonly broker: string
-  /** The memory of all of them: for the numbers of keys, and for news. */
+  /** The domain's share of the memory: for the numbers of keys, and for news. */
   readonly account: ByteAccount
   readonly newsAccount: ByteAccount
 }

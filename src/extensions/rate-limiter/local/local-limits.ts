@@ -1,6 +1,6 @@
-import { ByteAccount } from '../../../base/byte-account.ts'
 import type { HttpRequest } from '../../../base/http-route.ts'
 import { isRefused, type Refused } from '../../../machine/answers.ts'
+import { MemoryPool, UNLIMITED_POOL } from '../../../machine/system/memory-account.ts'
 import type { SystemPort } from '../../../machine/system/system.ts'
 import { type CheckResult, TURN_WORK_MAX } from '../check-limits.ts'
 import type { LimitCheck } from '../limit-check.ts'
@@ -14,7 +14,8 @@ interface Checked {
   readonly nowMs: number
 }
 
-const MEMORY_BYTES_MAX = 32 * 1024 * 1024
+/** The percentage of the free cache memory that one domain may take. */
+const DOMAIN_PERCENT = 50
 /** Checks in others are decided by their leaders, and nothing is known of them where these can't be asked. */
 const DOMAINS_MAX = 4_000
 
@@ -25,11 +26,19 @@ const DOMAINS_MAX = 4_000
 export class LocalLimits {
   readonly #port: SystemPort<LimiterCommand, LimiterReply>
   readonly #domains = new Map<string, KnownDomain>()
-  readonly #account = new ByteAccount(MEMORY_BYTES_MAX)
-  readonly #newsAccount = new ByteAccount(MEMORY_BYTES_MAX)
+  readonly #usageMemory: MemoryPool
+  readonly #newsMemory: MemoryPool
 
   constructor(port: SystemPort<LimiterCommand, LimiterReply>) {
     this.#port = port
+    // A full cache rejects nothing: the check goes to the leader. Each domain counts as a user.
+    const limits = {
+      ...UNLIMITED_POOL,
+      capacityBytes: () => port.cacheBytes / 2,
+      userPercent: () => DOMAIN_PERCENT,
+    }
+    this.#usageMemory = new MemoryPool(limits)
+    this.#newsMemory = new MemoryPool(limits)
   }
 
   /** The results of some checks, which come of a request over HTTP, or none. Refused: none was decided. */
@@ -102,8 +111,8 @@ export class LocalLimits {
       port: this.#port,
       environment,
       broker: environment.randomBytes(16).toString('hex'),
-      account: this.#account,
-      newsAccount: this.#newsAccount,
+      account: this.#usageMemory.of(name),
+      newsAccount: this.#newsMemory.of(name),
     })
     this.#domains.set(name, domain)
     return domain

@@ -9,19 +9,20 @@ import {
   NEW_WORK,
   type RunBook,
   type RunEvent,
+  runBytes,
   scheduleOf,
   type WorkedRun,
   wakeOf,
 } from '../run-book.ts'
-import { denialOfSchedule, effectTo, letterOf } from '../run-effect.ts'
+import { denialOfSchedule, effectTo, letterOf, unlessBlocked } from '../run-effect.ts'
 import { runRecord } from '../run-record.ts'
 import { begun, releasedBy } from './overlap.ts'
 import type { Ask, WorkCommand, WorkReply } from './work-command.ts'
 
 /** The most workers that wait for one name. */
 const WAITERS_MAX = 1_000
-/** The most runs of all schedules that are not over. */
-const ACTIVE_MAX = 100_000
+/** The part of a worker's error that is kept if the schedule's owner is out of memory. */
+const SHORT_ERROR_LENGTH = 100
 /** The most requests that are remembered by which runs were given. */
 const GIVEN_MAX = 10_000
 const ATTEMPTS = 3
@@ -67,11 +68,10 @@ export class WorkDesk {
     now: SystemNow,
     overlap = definition.overlap ?? 'skip',
   ): Decision | null {
-    if (this.#book.activeCount >= ACTIVE_MAX) return null
     const work = { ...NEW_WORK, worker: definition.target.worker ?? '', priority: definition.priority ?? 0 }
     const fresh: WorkedRun = { ...run, state: 'available', work }
     const changed = begun(this.#book.of(id), fresh, overlap, run.firedMs)
-    if (changed === null) return null
+    if (changed === null || !this.#schedules.canGrow(this.#schedules.get(id)!, runBytes(fresh))) return null
     if (!changed.includes(fresh)) return { events: changed.map(ran) }
     const opened = this.#open(fresh, now)
     const others = changed.filter((one) => one !== fresh)
@@ -105,7 +105,7 @@ export class WorkDesk {
     if (command.kind === 'renew') return answered({ events: [ran(run)], timers: [lease(run)] }, run, ticket)
     const decision =
       command.kind === 'fail'
-        ? this.#failed(run, command.error, now)
+        ? this.#failed(run, this.#fitted(run, command.error), now)
         : this.#over(run, 'completed', null, now)
     return answered(decision, run, ticket)
   }
@@ -153,6 +153,12 @@ export class WorkDesk {
       events.push(ran({ ...run, work }))
     }
     return events
+  }
+
+  #fitted({ id }: WorkedRun, error: string): string {
+    const fits = this.#schedules.canGrow(this.#schedules.get(scheduleOf(id))!, 2 * error.length)
+    // A slice would retain the whole string.
+    return fits ? error : [...error.slice(0, SHORT_ERROR_LENGTH)].join('')
   }
 
   #runOf({ runId, token }: { readonly runId: string; readonly token: number }): WorkedRun | undefined {
@@ -289,7 +295,8 @@ export class WorkDesk {
       return { events: [ran({ ...run, state: 'available', work })], timers: this.#offer(worker) }
     const [attempt, token] = [work.attempt + 1, this.#book.lastToken + 1]
     const told = { 'run-attempt': String(attempt), 'run-token': String(token) }
-    const effect = denial ?? effectTo(topic!, runRecord(target, schedule, run, told), held.owner, now)
+    const effect =
+      denial ?? unlessBlocked(effectTo(topic!, runRecord(target, schedule, run, told), held.owner, now), now)
     if (typeof effect === 'string') {
       const later = { ...work, retryMs: now.wallMs + TOPIC_MS, error: effect }
       return { events: [ran({ ...run, state: 'retrying', work: later })] }

@@ -1,53 +1,62 @@
+import type { MemoryPool } from '../../../machine/system/memory-account.ts'
 import type { SourceRecord } from '../../../machine/system/system-machine.ts'
+import type { Webhook } from '../webhook-command.ts'
 import type { Delivery } from './track.ts'
 
-/** Records that wait are kept up to here, and read again where there are more. */
-const WAITING_BYTES_MAX = 64 * 1024 * 1024
-/** Where more is under way, each webhook has one request at a time. */
-const SENT_BYTES_MAX = 4 * WAITING_BYTES_MAX
 const OVERHEAD_BYTES = 300
+const HEADER_BYTES = 150
 
-/** The memory that the records of all deliveries of a worker take. One that is on its way to many webhooks takes it once. */
+type Owned = Pick<Webhook, 'owner'>
+
+/** The records that a worker's deliveries keep in memory. A record for several webhooks is charged once, to the owner of the first. */
 export class HeldRecords {
-  /** The number of deliveries that hold each. */
-  readonly #holderCounts = new Map<SourceRecord, number>()
-  #byteLength = 0
+  readonly #holders = new Map<SourceRecord, { count: number; readonly user: string | undefined }>()
+  readonly #memory: MemoryPool
 
-  /** Whether another record that waits may be kept. */
-  get hasRoom(): boolean {
-    return this.#byteLength < WAITING_BYTES_MAX
+  constructor(memory: MemoryPool) {
+    this.#memory = memory
   }
 
-  /** Whether this one may be kept while it waits. */
-  hasRoomFor(record: SourceRecord): boolean {
-    return this.hasRoom || this.#holderCounts.has(record)
+  /** Whether a webhook may keep another waiting record. Waiting records get half of the owner's share, and the rest are read again later. */
+  hasRoom({ owner }: Owned): boolean {
+    const { usedBytes, freeBytes } = this.#memory.of(owner?.name)
+    return usedBytes < freeBytes
   }
 
-  get isTooMuch(): boolean {
-    return this.#byteLength > SENT_BYTES_MAX
+  hasRoomFor(webhook: Owned, record: SourceRecord): boolean {
+    return this.hasRoom(webhook) || this.#holders.has(record)
+  }
+
+  /** Whether the owner's share is used up. Each of the owner's webhooks then sends one request at a time. */
+  isTooMuch({ owner }: Owned): boolean {
+    return this.#memory.of(owner?.name).rejection(1) !== null
   }
 
   hold(delivery: Delivery, record: SourceRecord): void {
     delivery.record = record
-    const holderCount = this.#holderCounts.get(record) ?? 0
-    this.#holderCounts.set(record, holderCount + 1)
-    if (holderCount === 0) this.#byteLength += bytesOf(record)
+    const holders = this.#holders.get(record)
+    if (holders !== undefined) {
+      holders.count++
+      return
+    }
+    const user = delivery.track.outlet.webhook.owner?.name
+    this.#holders.set(record, { count: 1, user })
+    this.#memory.of(user).add(bytesOf(record))
   }
 
   free(delivery: Delivery): void {
     const { record } = delivery
     if (record === null) return
     delivery.record = null
-    const holderCount = this.#holderCounts.get(record)! - 1
-    if (holderCount > 0) {
-      this.#holderCounts.set(record, holderCount)
-      return
-    }
-    this.#holderCounts.delete(record)
-    this.#byteLength -= bytesOf(record)
+    const holders = this.#holders.get(record)!
+    if (--holders.count > 0) return
+    this.#holders.delete(record)
+    this.#memory.of(holders.user).add(-bytesOf(record))
   }
 }
 
-function bytesOf({ key, value }: SourceRecord): number {
-  return (key?.length ?? 0) + (value?.length ?? 0) + OVERHEAD_BYTES
+function bytesOf({ key, value, headers }: SourceRecord): number {
+  let bytes = OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0)
+  for (const header of headers) bytes += HEADER_BYTES + header.key.length + (header.value?.length ?? 0)
+  return bytes
 }

@@ -25,8 +25,8 @@ interface NotePorts {
   /** The track of a webhook that has a cursor of this name by now. */
   trackOf(id: string, cursor: string): Track | undefined
   scans(): Iterable<SourceScans>
-  /** Whether there is a topic of this name. */
-  hasTopic(name: string): boolean
+  /** Returns a check of whether a topic's share of the outbox has room. The check returns null if the topic does not exist. */
+  acceptingTopics(): (name: string) => boolean | null
   /** There is room again. */
   onRoom(): void
   readonly environment: Environment
@@ -253,14 +253,12 @@ export class Notes {
     const { told, letters, halts, failing, dropped, forgotten } = this.#pending
     const count =
       this.#changed.size + told.length + halts.size + failing.size + dropped.length + forgotten.length
-    return count > 0 || letters.some(({ letter }) => this.#isWritable(letter))
+    if (count > 0 || letters.length === 0) return count > 0
+    const accepts = this.#ports.acceptingTopics()
+    return letters.some(({ letter }) => accepts(letter.topic) === true && this.#ports.mayWrite(letter))
   }
 
-  #isWritable(letter: Letter): boolean {
-    return this.#ports.hasTopic(letter.topic) && this.#ports.mayWrite(letter)
-  }
-
-  /** Takes what one command can note. Letters wait until their topics exist and their owners may write to them. */
+  /** Takes what one command can note. Letters wait until their topics exist and accept them, and their owners may write to them. */
   #take(): Taken {
     const { told, letters, dropped, ...others } = this.#pending
     const taken: OwedLetter[] = []
@@ -268,6 +266,7 @@ export class Notes {
     const tracks = new Set<Track>()
     let byteLength = 0
     let isFull = false
+    const accepts = this.#ports.acceptingTopics()
     for (const owed of letters) {
       const { track } = owed
       if (!this.#ports.mayWrite(owed.letter)) {
@@ -278,8 +277,9 @@ export class Notes {
         // Another user may have taken over the webhook.
         owed.letter = letterOf(track, owed.letter.record)
       }
-      const hasTopic = this.#isWritable(owed.letter)
-      if (!hasTopic) this.#ports.makeTopic(owed.letter.topic, owed.letter.owner)
+      const isAccepted = accepts(owed.letter.topic)
+      const hasTopic = isAccepted === true && this.#ports.mayWrite(owed.letter)
+      if (isAccepted === null) this.#ports.makeTopic(owed.letter.topic, owed.letter.owner)
       const withMove = owed.byteLength + (tracks.has(track) ? 0 : track.freshCount * OPEN_BYTES)
       // None overtakes another one.
       isFull ||= hasTopic && taken.length > 0 && byteLength + withMove > LETTERS_BYTES_MAX

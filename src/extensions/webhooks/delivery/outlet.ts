@@ -37,6 +37,8 @@ interface OutletPorts {
   readonly loader: RecordLoader
   readonly notes: Notes
   readonly records: HeldRecords
+  /** Whether the webhook's owner has memory for another unfinished delivery. */
+  canGrow(webhook: Webhook): boolean
   readonly turns: SendingTurns
   /** Whether the webhook's owner lacks a permission at this moment. */
   isDenied(webhook: Webhook): boolean
@@ -116,7 +118,10 @@ export class Outlet {
   /** Whether it takes no more records just now. */
   get isFull(): boolean {
     const isFull =
-      this.#restoring > 0 || this.#ready.length >= READY_MAX || this.#parkedCount >= this.#parkedMax
+      this.#restoring > 0 ||
+      this.#ready.length >= READY_MAX ||
+      this.#parkedCount >= this.#parkedMax ||
+      (this.#ready.length + this.#parkedCount > 0 && !this.#ports.canGrow(this.#webhook))
     this.#wasFull ||= isFull
     return isFull
   }
@@ -136,7 +141,7 @@ export class Outlet {
     if (track.deliveries.has(offset)) return
     const { definition } = this.#webhook
     const delivery = newDelivery(track, offset, laneOf(definition, track, record))
-    if (this.#ports.records.hasRoomFor(record)) this.#ports.records.hold(delivery, record)
+    if (this.#ports.records.hasRoomFor(this.#webhook, record)) this.#ports.records.hold(delivery, record)
     track.add(delivery)
     this.#place(delivery)
     this.#makeRoom()
@@ -241,7 +246,7 @@ export class Outlet {
         break
       }
       // What was given up takes memory too, until its dead letter is noted.
-      if (this.#sending + this.#owed > 0 && records.isTooMuch) break
+      if (this.#sending + this.#owed > 0 && records.isTooMuch(this.#webhook)) break
       if (turns.mustWait(this)) break
       if (isRetry(delivery)) this.#retries.shift()
       else if (delivery === this.#ready[0]) this.#ready.shift()

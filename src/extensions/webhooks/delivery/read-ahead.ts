@@ -26,7 +26,7 @@ export class ReadAhead {
 
   /** Begins with the first of these. */
   begin(deliveries: readonly Delivery[]): void {
-    if (!this.#records.hasRoom) return
+    if (deliveries.length === 0 || !this.#records.hasRoom(deliveries[0]!.track.outlet.webhook)) return
     for (const delivery of deliveries.slice(0, AHEAD_MAX))
       if (delivery.record === null && !this.#loading.has(delivery)) void this.#load(delivery)
   }
@@ -37,7 +37,12 @@ export class ReadAhead {
     const record = await this.#loader.load(delivery)
     this.#loading.delete(delivery)
     const isAwaited = !this.#isClosed && !track.isGone && track.deliveries.get(offset) === delivery
-    if (isAwaited && record !== null && delivery.record === null && this.#records.hasRoom)
+    if (
+      isAwaited &&
+      record !== null &&
+      delivery.record === null &&
+      this.#records.hasRoom(track.outlet.webhook)
+    )
       this.#records.hold(delivery, record)
   }
 }

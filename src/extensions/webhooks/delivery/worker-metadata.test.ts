@@ -45,6 +45,7 @@ it.each<[string, SourceTopic | null, boolean, boolean]>([
   const passBarrier = async () => isCurrent
   const configOf = () => topic && { isCounted: false, delayedTarget: null }
   const worker = new WebhookWorker(machine.book, {
+    saturatedTopics: () => new Set(),
     ...{ submit, environment, logger: silentLogger, sender: {} as never },
     keyring: new Keyring(),
     access: OPEN_ACCESS,

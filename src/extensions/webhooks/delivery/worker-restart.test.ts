@@ -49,6 +49,7 @@ function workerOf(
   way: Partial<HttpSender> = {},
 ): WebhookWorker {
   return new WebhookWorker(book, {
+    saturatedTopics: () => new Set(),
     submit: () => new Promise(() => {}),
     access: OPEN_ACCESS,
     sourceTopics: {

@@ -9,7 +9,7 @@ import type { SystemWorker, WorkerSurroundings } from '../../../machine/system/s
 import { redactingSender } from '../credentials.ts'
 import { topicsOf } from '../definition.ts'
 import { denialOfWebhook } from '../rights.ts'
-import type { HeldWebhook, WebhookBook } from '../webhook-book.ts'
+import { type HeldWebhook, OPEN_BYTES, type WebhookBook } from '../webhook-book.ts'
 import { WebhookCipher } from '../webhook-cipher.ts'
 import type { Webhook, WebhookCommand, WebhookReply } from '../webhook-command.ts'
 import { HeldRecords } from './held-records.ts'
@@ -50,7 +50,7 @@ export class WebhookWorker implements SystemWorker {
   #undecryptableCount = 0
   readonly #notes: Notes
   readonly #loader: RecordLoader
-  readonly #records = new HeldRecords()
+  readonly #records: HeldRecords
   readonly #pending = new Set<PendingRequest>()
   readonly #turns: SendingTurns
   readonly #scanPorts: ScanPorts
@@ -78,6 +78,7 @@ export class WebhookWorker implements SystemWorker {
     this.#book = book
     this.#around = around
     this.#cipher = new WebhookCipher(around.keyring)
+    this.#records = new HeldRecords(book.memory.cache)
     this.#accessVersion = around.access.version
     const { environment, lookups, sourceTopics } = around
     this.#loader = new RecordLoader(lookups, environment)
@@ -92,7 +93,13 @@ export class WebhookWorker implements SystemWorker {
       environment,
       makeTopic: (name, actor) => lookups.makeTopic(name, actor),
       mayWrite: ({ owner, topic }) => around.access.mayWrite(owner, topic),
-      hasTopic: (name) => sourceTopics.find(name) !== null,
+      acceptingTopics: () => {
+        const saturated = around.saturatedTopics()
+        return (name) => {
+          const topic = sourceTopics.find(name)
+          return topic === null ? null : !saturated.has(topic.topicId)
+        }
+      },
       cursorOf: ({ outlet, name }) => book.get(outlet.id)?.cursors.get(name),
       seenOf: (source) => book.seenOf(source) ?? 0,
       trackOf: (id, cursor) => this.#served.get(id)?.tracks.get(cursor),
@@ -334,6 +341,7 @@ export class WebhookWorker implements SystemWorker {
       loader: this.#loader,
       notes: this.#notes,
       records: this.#records,
+      canGrow: ({ owner }) => this.#book.memory.state.of(owner?.name).canGrow(OPEN_BYTES),
       turns: this.#turns,
       isDenied: this.#isDenied,
     })

@@ -1,0 +1,126 @@
+import { expect, it } from 'vitest'
+import { MemoryMachineLog } from '../../test/support/memory-machine-log.ts'
+import { promisesSettled } from '../../test/support/turns.ts'
+import { ManualEnvironment } from '../base/environment.ts'
+import { silentLogger } from '../base/logger.ts'
+import type { Uuid } from '../base/uuid.ts'
+import type { EventCodec } from '../machine/machine.ts'
+import { MomentService } from '../machine/moments/moment-service.ts'
+import { MemoryBudget } from '../machine/system/memory-budget.ts'
+import { packedEvents } from '../machine/system/packed-events.ts'
+import { OPEN_ACCESS } from '../machine/system/service-access.ts'
+import { SystemHost } from '../machine/system/system-host.ts'
+import type { BeginSystem } from '../machine/system/system-machine.ts'
+import { SYSTEM_SIZES } from '../machine/system/system-sizes.ts'
+import { decodeRecords } from '../protocol/records.ts'
+import { delayedCodec } from './delayed/delayed-event.ts'
+import { DelayedMachine } from './delayed/machine.ts'
+import { SchedulerMachine } from './scheduler/machine.ts'
+
+const OUTBOX_BYTES = 200_000
+const VALUE = 'x'.repeat(10_000)
+
+const idOf = (topic: string) => topic.padEnd(16).slice(0, 16) as Uuid
+
+/** Hosts a machine whose target topic `dead` accepts nothing until `recover`. The delay topic with the id of T delivers to T. */
+async function hosted<Command, Event, Reply, Query>(
+  begin: BeginSystem<Command, Event, Reply, Query>,
+  codec: EventCodec<Event>,
+) {
+  const environment = new ManualEnvironment()
+  const keys = { dead: [] as string[], healthy: [] as string[] }
+  let isDead = true
+  const config = {
+    totalBytes: () => OUTBOX_BYTES * 2,
+    fraction: () => 1,
+    userPercent: () => 100,
+    resourcePercent: () => 100,
+  }
+  const host = new SystemHost<Command, Event, Reply, Query>({
+    name: 'test',
+    topic: { ensure: async () => true, partitionCount: () => 1 },
+    codec,
+    begin,
+    access: OPEN_ACCESS,
+    routeOf: (topic) => ({ topicId: idOf(topic), partition: 0 }),
+    targets: {
+      newProducerId: async () => 1,
+      async deliver({ topicId }, batch) {
+        if (topicId === idOf('dead') && isDead) return { kind: 'unavailable' }
+        const topic = topicId.trim()
+        if (topic === 'dead' || topic === 'healthy')
+          for (const { key } of decodeRecords(batch)) keys[topic].push(String(key))
+        return { kind: 'committed' }
+      },
+    },
+    lookups: {
+      find: async (source, offsets) => ({
+        endOffset: Number.MAX_SAFE_INTEGER,
+        records: offsets.map((offset) => {
+          const record = { key: Buffer.from(String(offset)), value: Buffer.from(VALUE), headers: [] }
+          return { ...record, source, topic: 'delay', offset, timestamp: 0 }
+        }),
+      }),
+      configOf: (topicId) => ({ isCounted: false, delayedTarget: topicId.trim() }),
+      passBarrier: async () => true,
+      makeTopic: () => {},
+    },
+    isDeleted: async () => false,
+    agendas: new MomentService({ environment, logger: silentLogger, blocks: null }),
+    environment,
+    logger: silentLogger,
+    batchBytesMax: 8_000_000,
+    sizes: { ...SYSTEM_SIZES, outboxBytesMax: OUTBOX_BYTES },
+    budget: new MemoryBudget('test', 1, config, { outbox: 50 }),
+  })
+  await host.lead(0, new MemoryMachineLog())
+  const pass = async (seconds: number) => {
+    for (let step = 0; step < seconds * 20; step++) {
+      environment.advance(50)
+      await promisesSettled()
+    }
+  }
+  const recover = () => {
+    isDead = false
+  }
+  return { host, environment, keys, pass, recover }
+}
+
+it('a dead target stops only its own schedules, and they continue when it recovers', async () => {
+  const { host, keys, pass, recover } = await hosted((agenda) => new SchedulerMachine(agenda), packedEvents())
+  const schedules = ['dead', 'healthy'].map((topic) => ({
+    id: topic,
+    definition: { pattern: '@every 1s', target: { topic, value: VALUE } },
+    endMs: null,
+  }))
+  const put = host.submit('', { kind: 'put', schedules })
+  await pass(30)
+  expect(await put).toMatchObject({ kind: 'put' })
+  expect(keys.healthy.length).toBeGreaterThanOrEqual(29)
+  expect(host.blockedTargetCount()).toBe(1)
+  expect(await host.query('', { kind: 'show', id: 'dead' })).toMatchObject({
+    state: { waitsFor: expect.stringContaining('outbox') },
+  })
+  recover()
+  await pass(12)
+  expect(keys.dead.length).toBe(keys.healthy.length)
+})
+
+it('a dead target stops only its own delayed records, and they arrive once and in order when it recovers', async () => {
+  const { host, environment, keys, pass, recover } = await hosted(
+    (agenda) => new DelayedMachine(agenda),
+    delayedCodec,
+  )
+  const offsets = Array.from({ length: 100 }, (_, offset) => offset)
+  for (const topic of ['dead', 'healthy']) {
+    const room = { topicId: idOf(topic), partition: 0 }
+    const rows = offsets.flatMap((offset) => [offset, environment.wallMs() + 100 * offset])
+    const digest = [{ kind: 'waiting', room, topic, rows, ids: [] }]
+    void host.take(0, { source: room, fromOffset: 0, endOffset: 100, startOffset: 0, records: [], digest })
+  }
+  await pass(11)
+  expect(keys).toEqual({ dead: [], healthy: offsets.map(String) })
+  recover()
+  await pass(10)
+  expect(keys.dead).toEqual(offsets.map(String))
+})
