@@ -74,3 +74,18 @@ test('turns are short while connections are being accepted', () => {
   }
   expect(loop.turns(3, accept).at(-1)).toBe(0.25)
 })
+
+test('one slow request does not delay the next request of a user who was idle', () => {
+  const loop = new Loop()
+  loop.flood(0.25)
+  const queue = new FairQueue(loop.scheduler, () => 0)
+  let count = 0
+  for (const costMs of [0, 10, 0]) {
+    queue.submit(REQUEST_UNITS, () => {
+      loop.advance(costMs)
+      count++
+    })
+    loop.turns(1)
+  }
+  expect(count).toBe(3)
+})

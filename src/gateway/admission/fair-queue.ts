@@ -6,6 +6,8 @@ const TURN_MS = 2
 const TURN_UNITS = 1_000
 /** A longer slice was probably a garbage collection or a module load, and is not held against the queue. */
 const DEBT_MS_MAX = 20
+/** The unused time that a queue saves, so that one slow slice does not delay a user who sends little. */
+const SAVED_MS_MAX = 20
 /** The estimate of the time per unit rises at once, and falls by at most this factor per slice. */
 const DECAY = 0.7
 
@@ -135,11 +137,9 @@ export class FairQueue {
     const turnMs = acceptedCount === this.#acceptedCount ? TURN_MS : Math.min(TURN_MS, outsideMs / 2)
     this.#acceptedCount = acceptedCount
     const sliceMs = Math.max(turnMs / activeCount, Number.EPSILON)
-    this.#creditMs = Math.min(
-      sliceMs,
-      Math.max(-DEBT_MS_MAX, this.#creditMs - usedMs) + TURN_MS / activeCount,
-    )
-    const units = Math.min(this.#creditMs / this.#msPerUnit, TURN_UNITS / activeCount)
+    const earnedMs = Math.max(TURN_MS, this.#first === null ? outsideMs / 2 : 0) / activeCount
+    this.#creditMs = Math.min(SAVED_MS_MAX, Math.max(-DEBT_MS_MAX, this.#creditMs - usedMs) + earnedMs)
+    const units = Math.min(Math.min(this.#creditMs, sliceMs) / this.#msPerUnit, TURN_UNITS / activeCount)
     this.#unitsLeft = this.#creditMs > 0 ? Math.ceil(units) : 0
   }
 
