@@ -51,7 +51,9 @@ it('a broker acts for owners only if it has confirmed its ACLs in the last 30 s'
 it('host ACLs apply to the address from which a definition was saved', async () => {
   const { owners } = await started(({ clientHost }) => clientHost === ANN.clientHost)
   expect(owners.denialOf(ANN, DEFINITION, rightsOf)).toBeNull()
-  expect(owners.denialOf({ ...ANN, clientHost: '10.0.0.2' }, DEFINITION, rightsOf)).toContain('ann does not have')
+  expect(owners.denialOf({ ...ANN, clientHost: '10.0.0.2' }, DEFINITION, rightsOf)).toContain(
+    'ann does not have',
+  )
 })
 
 it('a definition from before the authorizer was enabled belongs to the anonymous user', async () => {
