@@ -88,7 +88,7 @@ export const MUTANTS: readonly Mutant[] = [
     '',
   ),
   mutant('a machine that refuses is taken for one that notes', NOTES, 'this.#putBack(taken)', ''),
-  mutant('notes of nothing', NOTES, 'return count > 0 ||', 'return true ||'),
+  mutant('notes of nothing', NOTES, 'return count > 0;', 'return true;'),
   mutant(
     'records that are gone are not told',
     SCAN,
