@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { MACHINE_COUNT } from '../../src/extensions/webhooks/webhooks.ts'
+import { partitionOfKey } from '../../src/machine/partition-of-key.ts'
 import { ERROR_CODES } from '../../src/protocol/error-codes.ts'
 import { createTopics } from '../support/data-requests.ts'
 import type { OwnerRig } from './owner-rig.ts'
@@ -38,9 +40,12 @@ async function webhookPause(rig: OwnerRig): Promise<void> {
     await rig.allow('wes', `${operation} topic wes-in.dlq`)
   }
   assert.equal((await put()).status, 201)
-  // Another webhook keeps the shared reader of the topic going.
+  // Another webhook of the same machine keeps their shared reader going.
+  const id = Array.from({ length: 100 }, (_, index) => `wes-${index}`).find(
+    (name) => partitionOfKey(name, MACHINE_COUNT) === partitionOfKey('wes', MACHINE_COUNT),
+  )
   const other = { url: `${rig.receiver.url}/wes-other`, topics: ['wes-in'] }
-  assert.equal((await rig.http('admin', 'PUT', `${path}-other`, other)).status, 201)
+  assert.equal((await rig.http('admin', 'PUT', `/v1/webhooks/${id}`, other)).status, 201)
   await rig.produce('wes-in', '1')
   await rig.eventually('the first delivery', () => rig.receivedAt('/wes').length === 1)
   await rig.revoke('wes', 'read topic wes-in')
