@@ -1,3 +1,4 @@
+import { ANONYMOUS } from '../../src/base/access.ts'
 import { ProblemError } from '../../src/base/http-problem.ts'
 import type { HttpRequest } from '../../src/base/http-route.ts'
 import { markOf } from '../../src/base/sketch/element-mark.ts'
@@ -143,7 +144,7 @@ export class CounterClients {
     changes: readonly Change[],
     key: string,
   ): Promise<readonly Changed[]> {
-    const request = { idempotency: { key, requestHash: key } } as HttpRequest
+    const request = { principal: ANONYMOUS, idempotency: { key, requestHash: key } } as HttpRequest
     for (;;) {
       const changed = await this.#ask((counters) => counters.change(ASKED, changes, request))
       if (changed !== null) return changed
