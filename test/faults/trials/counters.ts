@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { ANONYMOUS } from '../../../src/base/access.ts'
 import type { HttpRequest } from '../../../src/base/http-route.ts'
 import { Counters } from '../../../src/extensions/counters/counters.ts'
 import { counters } from '../../../src/extensions/counters/system.ts'
@@ -84,7 +85,7 @@ class Life {
     const { answered } = this.#unanswered.get(key) ?? { answered: this.#tried(ASKED, by) }
     this.#unanswered.set(key, { by, answered })
     const changes = NAMES.map((name) => ({ kind: 'add', name, by }) as const)
-    const request = { idempotency: { key, requestHash: key } } as HttpRequest
+    const request = { principal: ANONYMOUS, idempotency: { key, requestHash: key } } as HttpRequest
     const changed = await new Counters(this.#counters.port).change(ASKED, changes, request)
     if (isRefused(changed)) return
     this.#unanswered.delete(key)
