@@ -183,6 +183,9 @@ export class HttpListener {
     this.#connections.set(socket, new HttpConnection(socket, slot, this.#start))
     socket.once('close', () => this.#connections.delete(socket))
     for (const read of this.#readers) read.call(this.#server, socket)
+    // Node pauses its parser while responses are backed up, and fails the request with "Parse Error: Paused" if more
+    // input reaches it. With a `data` listener, input passes through the stream, which holds it during a pause.
+    socket.on('data', () => {})
   }
 
   readonly #start = (exchange: HttpExchange): void => {

@@ -1,0 +1,61 @@
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { connect as connectTls } from 'node:tls'
+import { expect, it, onTestFinished } from 'vitest'
+import { inlineStore, tlsMaterial, tlsOptions } from '../../../test/support/tls-material.ts'
+import { until } from '../../../test/support/turns.ts'
+import { systemEnvironment } from '../../base/environment.ts'
+import { jsonAnswer } from '../../base/http-route.ts'
+import { silentLogger } from '../../base/logger.ts'
+import { OPEN_ENTRY } from '../../base/rights.ts'
+import { TlsGate } from '../../security/tls/tls-gate.ts'
+import { HttpListener } from './http-listener.ts'
+import { HttpRoutes } from './http-routes.ts'
+
+const common = { environment: systemEnvironment, logger: silentLogger }
+
+async function openTls(): Promise<TlsGate> {
+  const { server } = await tlsMaterial()
+  return TlsGate.open({ ...common, name: 'HTTPS', options: tlsOptions(inlineStore(server)) })
+}
+
+it.each([false, true])(
+  'serves a large request that arrives behind an unsent response (TLS: %s)',
+  async (isTls) => {
+    let servedCount = 0
+    const routes = new HttpRoutes()
+    // The first response exceeds the kernel's socket buffers.
+    const handle = () => jsonAnswer(200, { text: 'x'.repeat(servedCount++ === 0 ? 12_000_000 : 1) })
+    routes.add({ method: 'POST', path: '/', needs: 'admission', handle })
+    const listener = await HttpListener.open({
+      ...common,
+      host: '127.0.0.1',
+      port: 0,
+      routes,
+      connectionsMax: 4,
+      bodyBytesMax: 1_000_000,
+      headerTimeoutMs: 10_000,
+      entry: OPEN_ENTRY,
+      isLoadedAtOnce: true,
+      encryption: isTls ? await openTls() : null,
+    })
+    onTestFinished(() => listener.close(0))
+    const address = { host: '127.0.0.1', port: listener.port }
+    const client = isTls ? connectTls({ ...address, rejectUnauthorized: false }) : connect(address)
+    const post = (body: string, connection: string) =>
+      client.write(
+        `POST / HTTP/1.1\r\nhost: localhost\r\nconnection: ${connection}\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n${body}`,
+      )
+
+    post('{}', 'keep-alive')
+    await until(() => servedCount === 1)
+    post(JSON.stringify({ text: 'y'.repeat(120_000) }), 'close')
+    const chunks: Buffer[] = []
+    await once(
+      client.on('data', (chunk: Buffer) => chunks.push(chunk)),
+      'close',
+    )
+
+    expect(String(Buffer.concat(chunks)).match(/HTTP\/1\.1 \d+/g)).toEqual(['HTTP/1.1 200', 'HTTP/1.1 200'])
+  },
+)
