@@ -81,6 +81,13 @@ it('a rotation ends the use of the old key on every broker, while HTTP writes co
   await write()
 })
 
+it('the first HTTP write after a rotation succeeds, also if it has to look up its topic', async () => {
+  expect(await createTopics(admin, ['first', 'second'])).toBe(0)
+  expect((await post('admin', '/v1/topics/first/records', { value: 'v' })).status).toBe(200)
+  expect((await rotate('admin')).status).toBe(200)
+  expect((await post('admin', '/v1/topics/second/records', { value: 'v' })).status).toBe(200)
+})
+
 it('a client that may read the metadata log gets no cluster key, current or old', async () => {
   await rotate('admin')
   const keys = await keysOnDisk()

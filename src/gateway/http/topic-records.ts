@@ -1,9 +1,10 @@
 import type { Environment } from '../../base/environment.ts'
 import { GATEWAY_CLIENT_ID } from '../../base/user-traffic.ts'
 import type { Address } from '../../client/address.ts'
-import { isKafkaError, type KafkaError, RefusedError } from '../../client/client-error.ts'
+import { ConnectionError, isKafkaError, type KafkaError, RefusedError } from '../../client/client-error.ts'
 import { Cluster } from '../../client/cluster.ts'
 import type { ClusterAccess } from '../../client/login.ts'
+import type { TopicMetadata } from '../../client/metadata-cache.ts'
 import { resolveOffsets } from '../../client/offsets.ts'
 import { noSuchPartition } from '../../client/partition-range.ts'
 import { partitionKey } from '../../client/position.ts'
@@ -146,7 +147,7 @@ export class TopicRecords {
       producer.forgetTopic(topic)
     }
     try {
-      const { partitions } = await cluster.topic(topic)
+      const { partitions } = await lookUp(cluster, topic)
       this.#lookedUpMs.set(topic, nowMs)
       return partitions.length
     } catch (error) {
@@ -166,6 +167,21 @@ async function openClient(own: OwnBroker, environment: Environment): Promise<Cli
     requestTimeoutMs: DELIVERY_MS_MAX,
   })
   return { cluster, producer, reader: new RecordReader(cluster) }
+}
+
+/**
+ * Returns a topic's metadata. Retries only if the connection fails, as an idle one does after a rotation of the cluster key.
+ * Other errors, such as an unknown topic, are thrown at once.
+ */
+async function lookUp(cluster: Cluster, topic: string): Promise<TopicMetadata> {
+  const result = await cluster.retrying({ topics: [topic] }, () =>
+    cluster.topic(topic).catch((error: unknown) => {
+      if (error instanceof ConnectionError) throw error
+      return { error }
+    }),
+  )
+  if ('error' in result) throw result.error
+  return result
 }
 
 async function positionsAt(
