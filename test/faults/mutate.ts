@@ -37,11 +37,13 @@ export async function survivingMutants(
   say: (line: string) => void,
 ): Promise<string[]> {
   const surviving: string[] = []
+  copyFolders(finder.folders, COPY)
   for (const mutant of mutants) {
-    copyBuilt(mutant, finder.folders, COPY)
+    applyEdits(mutant, COPY)
     const hint = finder.hints?.[mutant.name]
     const hinted = hint === undefined ? null : await finds({ ...finder, args: [...finder.args, ...hint] })
     const finding = hinted ?? (await finds(finder))
+    for (const { file } of mutant.edits) cpSync(`${BUILT}${file}`, `${COPY}${file}`)
     if (finding === null) surviving.push(mutant.name)
     say(
       `${finding === null ? 'NOT FOUND' : 'found'}: ${mutant.name}${finding === null ? '' : ` (${finding})`}`,
@@ -53,8 +55,16 @@ export async function survivingMutants(
 
 /** Copies folders of the built files to `copy`, a path below them that ends in '/', with the changes of a mutant. */
 export function copyBuilt(mutant: Mutant, folders: readonly string[], copy: string): void {
+  copyFolders(folders, copy)
+  applyEdits(mutant, copy)
+}
+
+function copyFolders(folders: readonly string[], copy: string): void {
   rmSync(copy, { recursive: true, force: true })
   for (const part of folders) cpSync(`${BUILT}${part}`, `${copy}${part}`, { recursive: true })
+}
+
+function applyEdits(mutant: Mutant, copy: string): void {
   for (const { file, find, replace } of mutant.edits) {
     // What an earlier build has left is nobody's fault.
     if (!existsSync(`${BUILT}../${file.replace(/js$/, 'ts')}`))

@@ -3,6 +3,7 @@ import type { HttpSender } from '../../src/base/http-sender.ts'
 import { type Logger, silentLogger } from '../../src/base/logger.ts'
 import type { Network } from '../../src/base/network.ts'
 import { Broker } from '../../src/broker/assembly/broker.ts'
+import type { BrokerSettings } from '../../src/broker/assembly/broker-settings.ts'
 import { BrokerOptions } from '../../src/broker/options/broker-options.ts'
 import type { System } from '../../src/machine/system/system.ts'
 import { errorName } from '../../src/protocol/error-codes.ts'
@@ -20,6 +21,8 @@ interface Surroundings {
   readonly sender?: HttpSender
   /** The network between brokers. Clients always use the machine's. */
   readonly network?: Network
+  /** Replaces the thread that hashes passwords. */
+  readonly hashPassword?: BrokerSettings['hashPassword']
 }
 
 /** A whole broker in this process, on a disk in memory and a free port. */
@@ -114,7 +117,14 @@ export class MemoryBroker {
 function startBroker(
   settings: Readonly<Record<string, string>>,
   fileSystem: MemoryFileSystem,
-  { environment = systemEnvironment, logger = silentLogger, systems = [], sender, network }: Surroundings,
+  {
+    environment = systemEnvironment,
+    logger = silentLogger,
+    systems = [],
+    sender,
+    network,
+    hashPassword,
+  }: Surroundings,
 ): Promise<Broker> {
   const options = BrokerOptions.from({
     'log.dirs': '/data',
@@ -123,5 +133,5 @@ function startBroker(
     ...settings,
   })
   const around = { options, environment, logger, fileSystem, systems, ...(network && { network }) }
-  return Broker.start(sender === undefined ? around : { ...around, sender })
+  return Broker.start({ ...around, ...(sender && { sender }), ...(hashPassword && { hashPassword }) })
 }

@@ -9,8 +9,37 @@ const mutant = (name: string, file: string, find: string, replace: string): Muta
   edits: [edit(file, find, replace)],
 })
 
+/** Only a service life finds these. */
+const SERVICE_MUTANTS: readonly Mutant[] = [
+  mutant(
+    'a user keeps the last role that was revoked',
+    'src/security/rules/rules.js',
+    'this.#roles.delete(user);',
+    ';',
+  ),
+  mutant(
+    'the scope of an API key is ignored',
+    'src/security/rules/rules.js',
+    '!scope.includes(operation, type, name)',
+    'false',
+  ),
+  mutant(
+    'a definition stays active after its owner loses a permission',
+    'src/broker/assembly/owners.js',
+    'cached?.version === version',
+    'cached',
+  ),
+  mutant(
+    'one user can take all memory of a service',
+    'src/machine/system/memory-budget.js',
+    'userPercent: (user) => config.userPercent(user)',
+    'userPercent: () => 100',
+  ),
+]
+
 /** Each takes out one rule of who may do and see what. */
 export const MUTANTS: readonly Mutant[] = [
+  ...SERVICE_MUTANTS,
   mutant('whoever says nothing is let in', LOGIN, 'if (!this.#setting.isRequired)', 'if (true)'),
   mutant('a session has no end', LOGIN, 'this.#setting.environment.monotonicMs() < this.#endsMs', 'true'),
   mutant('another user takes over a session', LOGIN, 'if (principal.name !== before)', 'if (false)'),
@@ -71,3 +100,8 @@ export const MUTANTS: readonly Mutant[] = [
     'return (verdict & ALLOWED) === ALLOWED;',
   ),
 ]
+
+/** Arguments with which a mutant is found sooner. */
+export const MUTANT_HINTS: Readonly<Record<string, readonly string[]>> = {
+  ...Object.fromEntries(SERVICE_MUTANTS.map(({ name }) => [name, ['--services']])),
+}

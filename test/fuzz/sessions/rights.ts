@@ -26,6 +26,7 @@ export const MAY = {
   idempotentWrite: 12,
   createTokens: 13,
   describeTokens: 14,
+  twoPhaseCommit: 15,
 } as const
 export const LITERAL = 3
 export const PREFIXED = 4
