@@ -67,9 +67,10 @@ export class ApiKeys {
     return principal
   }
 
-  /** All keys, the newest first. */
-  list(): readonly ApiKey[] {
-    const keys = [...this.#store.entries(TABLE)].map(([hash, entry]) => ({
+  /** The keys of the owners that `isListed` accepts, newest first. The scopes of other keys are not parsed. */
+  list(isListed: (owner: string) => boolean = () => true): readonly ApiKey[] {
+    const entries = [...this.#store.entries(TABLE)].filter(([, entry]) => isListed(entry.get('owner') ?? ''))
+    const keys = entries.map(([hash, entry]) => ({
       id: idOf(hash),
       createdMs: Number(entry.get('created')),
       expiresMs: expiryOf(entry),

@@ -51,7 +51,7 @@ export function apiKeyRoutes(book: () => KeyBook | null): readonly HttpRoute[] {
       answers: { 200: KEYS },
       handle: handle(({ keys }, request) => {
         const seesAll = request.sees('describe', 'cluster', CLUSTER_NAME)
-        const shown = keys.list().filter(({ owner }) => seesAll || isOwn(request, owner))
+        const shown = keys.list((owner) => seesAll || isOwn(request, owner))
         return jsonAnswer(200, { keys: shown.map(bodyOf) })
       }),
     },
