@@ -104,4 +104,7 @@ export const MUTANTS: readonly Mutant[] = [
 /** Arguments with which a mutant is found sooner. */
 export const MUTANT_HINTS: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(SERVICE_MUTANTS.map(({ name }) => [name, ['--services']])),
+  'an empty name to act for is the only one that is looked at': ['--seed', '14'],
+  'an id shows a topic that its name would hide': ['--seed', '15'],
+  'a rule that denies is weaker than one that allows': ['--seed', '15'],
 }
