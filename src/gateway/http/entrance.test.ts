@@ -21,6 +21,8 @@ const RIGHTS = [
 ]
 const rights = new Set(RIGHTS)
 const pieces = new Readable({ read() {} })
+/** Each function completes a waiting long poll. */
+const polls: (() => void)[] = []
 
 const READING = { operation: 'read', type: 'topic', by: 'topic' } as const
 const ROUTES: readonly HttpRoute[] = [
@@ -44,6 +46,13 @@ const ROUTES: readonly HttpRoute[] = [
     needs: READING,
     waits: true,
     handle: () => ({ status: 200, contentType: 'text/plain', body: pieces }),
+  },
+  {
+    method: 'GET',
+    path: '/topics/:topic/poll',
+    needs: READING,
+    waits: true,
+    handle: () => new Promise((resolve) => polls.push(() => resolve(jsonAnswer(200, { records: [] })))),
   },
   {
     method: 'POST',
@@ -164,6 +173,17 @@ it('refuses what a user has no right to, whether or not it is there', async () =
   expect((await ask('/metrics', basic('ann'))).status).toBe(403)
   rights.add('ann describe cluster kafka-cluster')
   expect((await ask('/metrics', basic('ann'))).status).toBe(200)
+})
+
+it.each([
+  ['ann write topic orders', 200],
+  ['ann read topic orders', 403],
+])('checks a long poll again when it ends: revoking %s gives status %i', async (right, status) => {
+  const response = ask('/topics/orders/poll', basic('ann'))
+  await until(() => polls.length > 0)
+  rights.delete(right)
+  polls.pop()!()
+  expect((await response).status).toBe(status)
 })
 
 it('looks at what a body names too, and at the lock that a request names', async () => {

@@ -12,6 +12,13 @@ export function refusalOf(route: HttpRoute, request: HttpRequest): HttpAnswer | 
   return lacking === null ? null : notAllowed(request, lacking)
 }
 
+/** Returns the error response if the client lost a permission while its long poll was waiting, otherwise null. */
+export function refusalAfterWait(route: HttpRoute, request: HttpRequest): HttpAnswer | null {
+  if (route.waits === undefined || request.may === MAY_ALL) return null
+  // An allowed request has been audited already.
+  return lackingOf(request.sees, rightsFor(route, request)) === null ? null : refusalOf(route, request)
+}
+
 /** An answer that ends, where it is a stream, before the first piece that its client may not have any more. */
 export function whileAllowed(route: HttpRoute, request: HttpRequest, answer: HttpAnswer): HttpAnswer {
   const { body } = answer

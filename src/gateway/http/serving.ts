@@ -3,7 +3,7 @@ import { ProblemError } from '../../base/http-problem.ts'
 import type { HttpAnswer, HttpRequest, HttpRoute } from '../../base/http-route.ts'
 import { faultFields, type Logger } from '../../base/logger.ts'
 import { wrongLogin } from './entrance.ts'
-import { refusalOf, whileAllowed } from './permission.ts'
+import { refusalAfterWait, refusalOf, whileAllowed } from './permission.ts'
 import { problemAnswer } from './problem.ts'
 
 /** The response of a route to a request. An error is turned into a response too. */
@@ -14,9 +14,10 @@ export async function serve(route: HttpRoute, request: HttpRequest, logger: Logg
     const refusal = refusalOf(route, request)
     if (refusal !== null) return refusal
     const answer = await route.handle(request)
-    // A long poll may have outlasted the login. The result of a change is still returned, because it was applied.
-    const isOver = route.method === 'GET' && typeof answer.body === 'string' && request.principal.isOver?.()
-    return isOver === true ? wrongLogin() : whileAllowed(route, request, answer)
+    // The result of a change is always returned, because it was applied.
+    if (route.method !== 'GET' || typeof answer.body !== 'string') return whileAllowed(route, request, answer)
+    // A long poll may have outlasted the login or a permission.
+    return request.principal.isOver?.() === true ? wrongLogin() : (refusalAfterWait(route, request) ?? answer)
   } catch (error) {
     if (error instanceof ProblemError) return error.answer
     return failed(error, route.path, logger)

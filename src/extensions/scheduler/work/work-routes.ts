@@ -96,6 +96,11 @@ async function take(schedules: Schedules, request: HttpRequest): Promise<HttpAns
       `too many workers named ${worker} are waiting for a schedule run: try again later`,
     )
   if (reply.kind !== 'taken') return jsonAnswer(200, { run: null })
+  // The worker may have lost its permission while it waited. The run goes back without using an attempt.
+  if (!request.sees('read', 'group', worker)) {
+    leave()
+    return notAllowed(request, { operation: 'read', type: 'group', name: worker })
+  }
   const { run, target } = reply
   return jsonAnswer(200, {
     run: {
