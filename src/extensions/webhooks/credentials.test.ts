@@ -66,9 +66,14 @@ it.each([
   ['got Bearer header/token.', 'got [redacted].'],
   ['{"token":"header\\/token"}', '{"token":"[redacted]"}'],
   ['a/b-query a%2Fb-query text/csv', '[redacted] [redacted] text/csv'],
-  ['truncated: shop-to', 'truncated: [redacted]'],
+  ['the limit is in the token shop-token, more', 'the limit is in the token [redacted]'],
+  ['the limit is before the token: a shop-token', 'the limit is before the token: a '],
+  ['a correct guess: Bearer h', 'a correct guess: Bearer h'],
+  ['a correct truncated guess shop-to!', 'a correct truncated guess shop-to'],
 ])('redacts the response %s', async (body, expected) => {
-  const inner = { send: async () => ({ status: 400, headers: {}, body }) } as Partial<HttpSender>
+  const inner: Partial<HttpSender> = {
+    send: async ({ answerBytesMax }) => ({ status: 400, headers: {}, body: body.slice(0, answerBytesMax) }),
+  }
   const sender = redactingSender(inner as HttpSender, () => DEFINITION)
-  expect(await sender.send({} as never)).toMatchObject({ body: expected })
+  expect(await sender.send({ answerBytesMax: 33 } as never)).toMatchObject({ body: expected })
 })

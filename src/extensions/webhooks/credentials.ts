@@ -130,13 +130,16 @@ export function redactingSender(sender: HttpSender, definitionOf: () => Definiti
       if (definition !== cachedFor) cached = echoesOf(definition)
       cachedFor = definition
       const echoes = cached
-      const outcome = sender.send(request, pending)
-      if (echoes.length === 0) return outcome
-      return outcome.then((response) =>
-        'fault' in response || response.body === ''
-          ? response
-          : { ...response, body: withoutEchoes(response.body, echoes) },
-      )
+      if (echoes.length === 0) return sender.send(request, pending)
+      // Reading further shows whether the size limit falls inside a credential.
+      const answerBytesMax = request.answerBytesMax + Buffer.byteLength(echoes[0]!)
+      return sender
+        .send({ ...request, answerBytesMax }, pending)
+        .then((response) =>
+          'fault' in response || response.body === ''
+            ? response
+            : { ...response, body: withoutEchoes(response.body, echoes, request.answerBytesMax) },
+        )
     },
   }
 }
@@ -153,18 +156,21 @@ function echoesOf(definition: Definition): readonly string[] {
       echoes.add(text).add(inJson).add(inJson.replaceAll('/', '\\/'))
     }
   }
-  return [...echoes].filter(({ length }) => length >= ECHO_LENGTH_MIN).sort((a, b) => b.length - a.length)
+  return [...echoes]
+    .filter(({ length }) => length >= ECHO_LENGTH_MIN)
+    .sort((a, b) => Buffer.byteLength(b) - Buffer.byteLength(a))
 }
 
-function withoutEchoes(body: string, echoes: readonly string[]): string {
-  let text = body
+/**
+ * Returns the first `bytesMax` bytes of a body, with every credential that starts there redacted. Only a whole credential
+ * matches. If a prefix did, a client that can make the receiver quote its input could guess one character at a time.
+ */
+function withoutEchoes(body: string, echoes: readonly string[], bytesMax: number): string {
+  let end = Buffer.from(body).toString('utf8', 0, bytesMax).length
+  const limit = end
   for (const echo of echoes) {
-    text = text.replaceAll(echo, REDACTED)
-    // The body may have been truncated in the middle of a credential.
-    const head = echo.slice(0, ECHO_LENGTH_MIN)
-    let at = text.indexOf(head)
-    while (at >= 0 && !echo.startsWith(text.slice(at))) at = text.indexOf(head, at + 1)
-    if (at >= 0) text = text.slice(0, at) + REDACTED
+    const at = body.lastIndexOf(echo, limit - 1)
+    if (at >= 0) end = Math.max(end, at + echo.length)
   }
-  return text
+  return echoes.reduce((text, echo) => text.replaceAll(echo, REDACTED), body.slice(0, end))
 }
