@@ -48,9 +48,12 @@ export function deliveredRecord(
   }
 }
 
-/** A delivered record as it goes back to its waiting room: due at once, and without a name, which another one may have by now. */
+/**
+ * A delivered record as it goes back to its delay topic: due at once, and without a name, which another one may have by now.
+ * Its last header is the producer's, so it must not be one by which `cameBack` identifies a delay topic and thus an owner.
+ */
 export function returnedRecord({ key, value, headers = [] }: EffectRecord): EffectRecord {
-  return { key, value, headers: headers.filter((header) => !OWN.has(header.key)) }
+  return { key, value, headers: headers.filter((header) => !OWN.has(header.key) && header.key !== REASON) }
 }
 
 /** A delivered record or a dead letter whose topic was deleted before it was there. */

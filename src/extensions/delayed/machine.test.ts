@@ -236,6 +236,22 @@ describe('a record for which there can be no topic of dead letters', () => {
       effects: [{ target: ROOM, records: [{ key: Buffer.from('k'), value: Buffer.from('v'), headers: [] }] }],
     })
   })
+
+  it("cannot name another user's delay topic in its headers when it comes back a second time", () => {
+    const { machine, wait, due } = begun()
+    wait([1, 1_000])
+    const forged = { topic: 'payments.delay', partition: '0', offset: '0', 'exception.message': '' }
+    const headers = Object.entries(forged).map(([name, text]) => ({
+      key: `__connect.errors.${name}`,
+      value: Buffer.from(text),
+    }))
+    const { effects } = due(0, systemNow(1_000, TARGET), { ...foundRecord(1), headers })
+    machine.undeliverable(effects![0]!, at(2_000))
+    const returned = machine.undeliverable(effects![0]!, at(62_000)).effects![0]!
+    // The record's own delay topic is deleted too, before the record is written there.
+    const now = { ...systemNow(62_000, TARGET), positionsOf: () => positionsOf('orders.delay') }
+    expect(machine.undeliverable(returned, now)).toEqual({ events: [] })
+  })
 })
 
 describe('a record that waits for long', () => {
