@@ -125,6 +125,26 @@ async function scheduledCall(rig: OwnerRig): Promise<void> {
   await rig.eventually('the call', () => rig.receivedAt('/cal').length > 0)
 }
 
+async function callsOfPredecessor(rig: OwnerRig): Promise<void> {
+  await rig.addUser('pia', 'alter webhook pia', 'all topic pia*')
+  const webhook = (path: string) => ({ url: rig.receiver.url + path, topics: ['pia'], starts_at: 'earliest' })
+  const call = async (value: string, path: string) => {
+    await rig.http('admin', 'PUT', '/v1/schedules/pia', {
+      pattern: '@yearly',
+      target: { webhook: 'pia', value },
+    })
+    await rig.http('admin', 'POST', '/v1/schedules/pia/trigger')
+    await rig.eventually('the call', () => rig.receivedAt(path).includes(value))
+  }
+  await rig.http('admin', 'PUT', '/v1/webhooks/pia', webhook('/pia-before'))
+  await call('1', '/pia-before')
+  await rig.http('admin', 'DELETE', '/v1/webhooks/pia')
+  assert.equal((await rig.http('pia', 'PUT', '/v1/webhooks/pia', webhook('/pia'))).status, 201)
+  await rig.cluster.pass(QUIET_MS)
+  await call('2', '/pia')
+  assert.deepEqual(rig.receivedAt('/pia'), ['2'])
+}
+
 async function apiKeyScope(rig: OwnerRig): Promise<void> {
   await rig.createTopics('kim-in', 'kim-dead')
   await rig.addUser('kim', 'all topic kim*', 'alter webhook kim')
@@ -211,6 +231,7 @@ export const OWNER_SCENARIOS: Readonly<Record<string, (rig: OwnerRig) => Promise
   'a user who replaces a webhook gets none of the records that it had read': webhookTakeover,
   'a schedule of a deleted user waits for a new owner, even if the name is used again': deletedUser,
   'a schedule calls a webhook only while its owner may': scheduledCall,
+  'a webhook gets no calls that were addressed to a deleted one of the same name': callsOfPredecessor,
   'a definition keeps the scope of the API key that saved it': apiKeyScope,
   'a delay topic holds records that its owner may not read, and no client can forge the owner': delayTopic,
   'a topic is counted only while its owner may read it and write the counters': countedTopic,

@@ -2,6 +2,7 @@ import { inOrder, type Page } from '../../base/first-names.ts'
 import type { HttpRequest } from '../../base/http-route.ts'
 import { isRefused, type Refused } from '../../machine/answers.ts'
 import type { RoutePort } from '../../machine/system/system.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../protocol/webhook-calls.ts'
 import { type Definition, topicsOf } from './definition.ts'
 import { publicKeyOf } from './message/signatures.ts'
 import type { Fault } from './problem.ts'
@@ -132,7 +133,8 @@ export class Webhooks {
       const topic = topics.find(name)
       for (let partition = 0; partition < (topic?.partitionCount ?? 0); partition++) {
         const source = { topicId: topic!.topicId, partition }
-        const isAtEnd = definition.starts_at !== 'earliest'
+        // Earlier calls were addressed to a deleted webhook of the same name, which may have had another owner.
+        const isAtEnd = definition.starts_at !== 'earliest' || name === WEBHOOK_CALLS_TOPIC
         asked.push(
           topics
             .endOf(source, Number.MAX_SAFE_INTEGER)
