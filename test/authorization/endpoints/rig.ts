@@ -42,6 +42,13 @@ const SETTINGS = {
   'egress.allowed.networks': '127.0.0.0/8',
 }
 
+/** A manual clock on the real event loop. `ManualEnvironment` alone would run `afterTurn` callbacks at once. */
+class TurnEnvironment extends ManualEnvironment {
+  override afterTurn(callback: () => void): void {
+    setImmediate(callback)
+  }
+}
+
 const hashes = new Map<string, Buffer>()
 
 /** Hashes each password once, and without a thread, so that no login depends on real time. */
@@ -95,7 +102,7 @@ export class EndpointRig {
   static async start(seed = 1): Promise<EndpointRig> {
     const keys = [['SCRAM-SHA-256', await scramKeys(ADMIN_IDENTITY.secret)]] as const
     const settings = { ...SETTINGS, 'security.bootstrap.users': firstUsersText([{ user: ADMIN, keys }]) }
-    const environment = new ManualEnvironment({ seed })
+    const environment = new TurnEnvironment({ seed })
     const { logger, lines } = keptLog('info')
     const systems = SYSTEMS.map((system) => system.another())
     const broker = await completed(
