@@ -110,11 +110,27 @@ export class CounterMachine
     return this.#settings
   }
 
+  /**
+   * A digest is counted whole, so a namespace can exceed its share by one digest. After that, only digests that add to existing counters
+   * are taken.
+   */
+  isFull(digest: unknown, user: string | null): boolean {
+    if (digest === undefined) return false
+    const { namespace, additions } = digest as TopicAdditions
+    const known = this.#namespaces.get(namespace)
+    const isOwned = known !== undefined && (known.memory.user !== NO_USER || user === null)
+    const account = isOwned ? known.memory : this.#memory.of(user)
+    if (account.fits(1)) return false
+    const isGrowth = additions.some(({ name, notes }) => notes.length > 0 || known?.counts.has(name) !== true)
+    return isGrowth && account.rejection(1) !== null
+  }
+
   /** Records of a topic that counts: its namespace is the topic. */
   takeDigest(digest: unknown, now: SystemNow): readonly CounterEvent[] | null {
     const { namespace, additions, faultCount } = digest as TopicAdditions
     const changes = this.#changes(now, false)
     this.#reservations.user = now.principal ?? NO_USER
+    this.#reservations.canOverdraw = true
     let added = 0
     let passedOver = faultCount
     for (const one of additions) {

@@ -24,6 +24,8 @@ interface Reservation {
 export class Reservations {
   /** The user whose changes are being decided. */
   user = NO_USER
+  /** Whether new state may exceed the limit until `release`. Set for records of a topic, which no client sends again. */
+  canOverdraw = false
   readonly #pool: MemoryPool
   readonly #namespaces: Pick<ReadonlyMap<string, Namespace>, 'get'>
   readonly #open = new Map<string, Reservation>()
@@ -38,7 +40,7 @@ export class Reservations {
     if (bytes <= 0) return null
     const reservation = this.#of(namespace)
     const { account } = reservation
-    if (!account.fits(bytes)) {
+    if (!this.canOverdraw && !account.fits(bytes)) {
       reservation.rejection ??= {
         fault: 'no-room',
         detail: `${account.rejection(bytes)}: delete unused counters`,
@@ -68,6 +70,7 @@ export class Reservations {
       if (isClaim && bytes > 0 && user !== NO_USER) events.push({ kind: 'owned', namespace, user })
     }
     this.#open.clear()
+    this.canOverdraw = false
     return events
   }
 

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { limitedMemory } from '../../../test/support/memory-limits.ts'
 import { systemNow } from '../../../test/support/system-now.ts'
 import { encodeBatch, RecordCursor } from '../../protocol/records.ts'
 import { CounterMachine } from './machine.ts'
@@ -63,4 +64,16 @@ it('a machine takes sums where the order of their additions does not matter, els
   expect(take(full, true)).toBe(true)
   expect(value()).toBe('9223372036854775807')
   expect([...machine.samples('millrace_counter_skipped_records_total')]).toEqual([{ labels: {}, value: 1 }])
+})
+
+it('skips no record when memory runs out, and takes no new counter until memory is free', () => {
+  const machine = new CounterMachine(undefined, limitedMemory(2_000))
+  const names = Array.from({ length: 20 }, (_, index) => `n${index}`)
+  for (const event of machine.takeDigest(digestOf(names).part, systemNow())!) machine.apply(event)
+  expect([...machine.samples('millrace_counter_skipped_records_total')]).toEqual([{ labels: {}, value: 0 }])
+
+  expect(machine.isFull(digestOf(['n0', 'new']).part, null)).toBe(true)
+  expect(machine.isFull(digestOf(names).part, null)).toBe(false)
+  for (const name of names.slice(1)) machine.apply({ kind: 'deleted', namespace: 'views', name })
+  expect(machine.isFull(digestOf(['n0', 'new']).part, null)).toBe(false)
 })
