@@ -26,6 +26,7 @@ const idOf = (topic: string) => topic.padEnd(16).slice(0, 16) as Uuid
 async function hosted<Command, Event, Reply, Query>(
   begin: BeginSystem<Command, Event, Reply, Query>,
   codec: EventCodec<Event>,
+  { deadPartitions = 1, lookupMs = 0, outboxBytesMax = OUTBOX_BYTES } = {},
 ) {
   const environment = new ManualEnvironment()
   const keys = { dead: [] as string[], healthy: [] as string[] }
@@ -42,7 +43,10 @@ async function hosted<Command, Event, Reply, Query>(
     codec,
     begin,
     access: OPEN_ACCESS,
-    routeOf: (topic) => ({ topicId: idOf(topic), partition: 0 }),
+    routeOf: (topic, { key }) => ({
+      topicId: idOf(topic),
+      partition: topic === 'dead' && deadPartitions > 1 ? Number(String(key)) % deadPartitions : 0,
+    }),
     targets: {
       newProducerId: async () => 1,
       async deliver({ topicId }, batch) {
@@ -62,7 +66,8 @@ async function hosted<Command, Event, Reply, Query>(
         }),
       }),
       configOf: (topicId) => ({ isCounted: false, delayedTarget: topicId.trim() }),
-      passBarrier: async () => true,
+      passBarrier: async () =>
+        lookupMs === 0 || new Promise((resolve) => environment.setTimer(lookupMs, () => resolve(true))),
       makeTopic: () => {},
     },
     isDeleted: async () => false,
@@ -70,7 +75,7 @@ async function hosted<Command, Event, Reply, Query>(
     environment,
     logger: silentLogger,
     batchBytesMax: 8_000_000,
-    sizes: { ...SYSTEM_SIZES, outboxBytesMax: OUTBOX_BYTES },
+    sizes: { ...SYSTEM_SIZES, outboxBytesMax },
     budget: new MemoryBudget('test', 1, config, { outbox: 50 }),
   })
   await host.lead(0, new MemoryMachineLog())
@@ -83,7 +88,16 @@ async function hosted<Command, Event, Reply, Query>(
   const recover = () => {
     isDead = false
   }
-  return { host, environment, keys, pass, recover }
+  /** Adds delayed records for `topic`, due `gapMs` apart. Returns their keys. */
+  const delay = (topic: string, count: number, gapMs: number) => {
+    const offsets = Array.from({ length: count }, (_, offset) => offset)
+    const room = { topicId: idOf(topic), partition: 0 }
+    const rows = offsets.flatMap((offset) => [offset, environment.wallMs() + gapMs * offset])
+    const digest = [{ kind: 'waiting', room, topic, rows, ids: [] }]
+    void host.take(0, { source: room, fromOffset: 0, endOffset: count, startOffset: 0, records: [], digest })
+    return offsets.map(String)
+  }
+  return { host, keys, pass, recover, delay }
 }
 
 it('a dead target stops only its own schedules, and they continue when it recovers', async () => {
@@ -107,20 +121,37 @@ it('a dead target stops only its own schedules, and they continue when it recove
 })
 
 it('a dead target stops only its own delayed records, and they arrive once and in order when it recovers', async () => {
-  const { host, environment, keys, pass, recover } = await hosted(
-    (agenda) => new DelayedMachine(agenda),
-    delayedCodec,
-  )
-  const offsets = Array.from({ length: 100 }, (_, offset) => offset)
-  for (const topic of ['dead', 'healthy']) {
-    const room = { topicId: idOf(topic), partition: 0 }
-    const rows = offsets.flatMap((offset) => [offset, environment.wallMs() + 100 * offset])
-    const digest = [{ kind: 'waiting', room, topic, rows, ids: [] }]
-    void host.take(0, { source: room, fromOffset: 0, endOffset: 100, startOffset: 0, records: [], digest })
-  }
+  const { keys, pass, recover, delay } = await hosted((agenda) => new DelayedMachine(agenda), delayedCodec)
+  const dead = delay('dead', 100, 100)
+  const healthy = delay('healthy', 100, 100)
   await pass(11)
-  expect(keys).toEqual({ dead: [], healthy: offsets.map(String) })
+  expect(keys).toEqual({ dead: [], healthy })
   recover()
   await pass(10)
-  expect(keys.dead).toEqual(offsets.map(String))
+  expect(keys.dead).toEqual(dead)
+})
+
+it('delayed records that become due during a recovery do not overtake the postponed ones', async () => {
+  const { keys, pass, recover, delay } = await hosted((agenda) => new DelayedMachine(agenda), delayedCodec, {
+    lookupMs: 100,
+  })
+  const dead = delay('dead', 150, 100)
+  await pass(4)
+  recover()
+  await pass(20)
+  expect(keys.dead).toEqual(dead)
+})
+
+it('a dead topic with many partitions does not fill the outbox', async () => {
+  const { keys, pass, recover, delay } = await hosted((agenda) => new DelayedMachine(agenda), delayedCodec, {
+    deadPartitions: 100,
+    outboxBytesMax: 4 * OUTBOX_BYTES,
+  })
+  const dead = delay('dead', 100, 10)
+  const healthy = delay('healthy', 100, 100)
+  await pass(11)
+  expect(keys).toEqual({ dead: [], healthy })
+  recover()
+  await pass(10)
+  expect(keys.dead.toSorted()).toEqual(dead.toSorted())
 })

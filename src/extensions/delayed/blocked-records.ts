@@ -9,12 +9,18 @@ export interface RetryCommand {
 }
 
 const RETRY_MS = 250
-/** The records that return to the agenda in one turn. The agenda hands out fewer, so newer records stay behind them. */
+/** The records that return to the agenda together. */
 const RELEASED_MAX = 5_000
+/** The retries without progress after which released records no longer hold up the rest. Their delay topic may be unreadable. */
+const IDLE_RETRIES_MAX = 8
 
 interface Queue {
   ids: number[]
-  isReleasing: boolean
+  /** The records that are back on the agenda. Only they may be sent, because all others are newer. */
+  readonly released: Set<number>
+  /** Released records that found the target blocked again. They come before `ids`. */
+  readonly returned: number[]
+  idleRetries: number
 }
 
 /**
@@ -23,36 +29,56 @@ interface Queue {
  */
 export class BlockedRecords {
   readonly #agenda: Agenda
+  readonly #isPending: (id: number) => boolean
   readonly #queues = new Map<string, Queue>()
 
-  constructor(agenda: Agenda) {
+  /** `isPending` returns false for a record that was cancelled. */
+  constructor(agenda: Agenda, isPending: (id: number) => boolean) {
     this.#agenda = agenda
+    this.#isPending = isPending
   }
 
   /** Postpones a record if its target is blocked or has earlier records waiting. Returns the timers to set, or null if the record can be sent. */
   postpone(id: number, target: PartitionId, now: SystemNow): readonly TimerChange<RetryCommand>[] | null {
     const queue = this.#queues.size === 0 ? undefined : this.#queues.get(partitionKey(target))
-    if (!now.isBlocked(target) && (queue === undefined || queue.isReleasing)) return null
-    if (queue !== undefined) {
+    if (queue === undefined) {
+      if (!now.isBlocked(target)) return null
+      this.#queues.set(partitionKey(target), { ids: [id], released: new Set(), returned: [], idleRetries: 0 })
+      return [retryAfter(target)]
+    }
+    if (!queue.released.delete(id)) {
       queue.ids.push(id)
       return []
     }
-    this.#queues.set(partitionKey(target), { ids: [id], isReleasing: false })
-    return [retryAfter(target, RETRY_MS)]
+    queue.idleRetries = 0
+    if (queue.returned.length > 0 || now.isBlocked(target)) {
+      queue.returned.push(id)
+      return []
+    }
+    if (queue.released.size === 0) this.#release(target, queue)
+    return null
   }
 
   /** Returns records to the front of the agenda if their target has recovered. Returns the timers to set. */
   retry({ blocked: target }: RetryCommand, now: SystemNow): readonly TimerChange<RetryCommand>[] {
-    const queue = this.#queues.get(partitionKey(target))!
-    queue.isReleasing = !now.isBlocked(target)
-    if (!queue.isReleasing) return [retryAfter(target, RETRY_MS)]
-    for (const id of queue.ids.splice(0, RELEASED_MAX)) this.#agenda.add(0, id)
-    if (queue.ids.length > 0) return [retryAfter(target, 0)]
-    this.#queues.delete(partitionKey(target))
-    return []
+    const queue = this.#queues.get(partitionKey(target))
+    if (queue === undefined) return []
+    const isReleasing = queue.released.size > 0 && ++queue.idleRetries < IDLE_RETRIES_MAX
+    if (!isReleasing && !now.isBlocked(target)) this.#release(target, queue)
+    return [retryAfter(target)]
+  }
+
+  #release(target: PartitionId, queue: Queue): void {
+    if (queue.returned.length > 0) queue.ids = queue.returned.splice(0).concat(queue.ids)
+    if (queue.ids.length === 0) this.#queues.delete(partitionKey(target))
+    queue.idleRetries = 0
+    for (const id of queue.ids.splice(0, RELEASED_MAX).filter(this.#isPending)) {
+      queue.released.add(id)
+      this.#agenda.add(0, id)
+    }
   }
 }
 
-function retryAfter(blocked: PartitionId, delayMs: number): TimerChange<RetryCommand> {
-  return { key: `blocked ${partitionKey(blocked)}`, delayMs, command: { blocked } }
+function retryAfter(blocked: PartitionId): TimerChange<RetryCommand> {
+  return { key: `blocked ${partitionKey(blocked)}`, delayMs: RETRY_MS, command: { blocked } }
 }

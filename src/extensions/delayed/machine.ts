@@ -75,7 +75,7 @@ export class DelayedMachine
   constructor(agenda: Agenda, memory = new MemoryPool()) {
     this.#agenda = agenda
     this.#memory = memory
-    this.#blocked = new BlockedRecords(agenda)
+    this.#blocked = new BlockedRecords(agenda, (id) => this.#rooms.momentOf(id) !== null)
     this.#longWaits = new LongWaits(this.#rooms, agenda)
   }
 

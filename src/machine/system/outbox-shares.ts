@@ -14,12 +14,17 @@ const BUSY_SHARE = 1 / 8
  * Divides an outbox between its targets. A target may hold half of what the other targets leave free. Above that share, a target that
  * still acknowledges records pauses the machine's timers until it catches up, which keeps their order. A target that has stalled is
  * blocked instead: the machine postpones the work for that target and continues with the rest.
+ *
+ * Each partition has a minimum share, so a topic with many partitions is also limited as a whole, to the outbox's capacity.
  */
 export class OutboxShares {
   readonly #outbox: Outbox
   readonly #memory: MemoryPool
   /** For each target, the monotonic time since which it has had pending records and acknowledged none. */
   readonly #waitingSinceMs = new Map<string, number>()
+  /** The result of `#survey`, which is reused for the records of one decision. */
+  readonly #largeTopics = new Map<Uuid, boolean>()
+  #surveyedMs = Number.NaN
 
   constructor(outbox: Outbox, memory: MemoryPool) {
     this.#outbox = outbox
@@ -35,18 +40,21 @@ export class OutboxShares {
     this.#waitingSinceMs.delete(partitionKey(target))
   }
 
-  /** Whether a target is over its share and has stalled. */
+  /** Whether a target or its topic is over its share and has stalled. */
   isBlocked(target: PartitionId, nowMs: number): boolean {
-    return this.isBusy && this.#isStalled(target, nowMs) && this.#isOverShare(target)
+    if (!this.isBusy) return false
+    if (this.#isStalled(target, nowMs) && this.#isOverShare(target)) return true
+    return this.#survey(nowMs).get(target.topicId) === true
   }
 
-  /** Whether any target is over its share and has not stalled. */
+  /** Whether any target or topic is over its share and has not stalled. */
   isCongested(nowMs: number): boolean {
     if (!this.isBusy) {
       this.#waitingSinceMs.clear()
       return false
     }
-    let isCongested = false
+    this.#surveyedMs = Number.NaN
+    let isCongested = [...this.#survey(nowMs).values()].includes(false)
     // Visits every target, so that targets that fail together are found stalled together.
     for (const target of this.#outbox.openTargets())
       if (!this.#isStalled(target, nowMs) && this.#isOverShare(target)) isCongested = true
@@ -56,11 +64,42 @@ export class OutboxShares {
   /** The topics that have a partition over its share, stalled or not. */
   saturatedTopics(): ReadonlySet<Uuid> {
     const targets = this.isBusy ? [...this.#outbox.openTargets()] : []
-    return new Set(targets.filter((target) => this.#isOverShare(target)).map(({ topicId }) => topicId))
+    const topicIds = targets.filter((target) => this.#isOverShare(target)).map(({ topicId }) => topicId)
+    return new Set([...topicIds, ...this.#topicsOverCapacity().keys()])
   }
 
   blockedCount(nowMs: number): number {
     return [...this.#outbox.openTargets()].filter((target) => this.isBlocked(target, nowMs)).length
+  }
+
+  /** Returns the topics that are over the capacity, and for each whether most of its bytes are for stalled partitions. */
+  #survey(nowMs: number): ReadonlyMap<Uuid, boolean> {
+    if (nowMs === this.#surveyedMs) return this.#largeTopics
+    this.#surveyedMs = nowMs
+    this.#largeTopics.clear()
+    for (const [topicId, targets] of this.#topicsOverCapacity()) {
+      const stalled = targets.filter((target) => this.#isStalled(target, nowMs))
+      this.#largeTopics.set(topicId, 2 * this.#bytesOf(stalled) > this.#bytesOf(targets))
+    }
+    return this.#largeTopics
+  }
+
+  #topicsOverCapacity(): ReadonlyMap<Uuid, readonly PartitionId[]> {
+    const capacityBytes = this.#memory.limits.capacityBytes()
+    const topics = new Map<Uuid, PartitionId[]>()
+    if (this.#outbox.byteLength <= capacityBytes) return topics
+    for (const target of this.#outbox.openTargets()) {
+      const targets = topics.get(target.topicId)
+      if (targets === undefined) topics.set(target.topicId, [target])
+      else targets.push(target)
+    }
+    for (const [topicId, targets] of topics)
+      if (this.#bytesOf(targets) <= capacityBytes) topics.delete(topicId)
+    return topics
+  }
+
+  #bytesOf(targets: readonly PartitionId[]): number {
+    return targets.reduce((bytes, target) => bytes + this.#outbox.bytesOf(target), 0)
   }
 
   #isOverShare(target: PartitionId): boolean {
