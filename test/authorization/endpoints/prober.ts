@@ -13,9 +13,6 @@ import {
 import type { EndpointRig } from './rig.ts'
 import type { Expectation } from './table.ts'
 
-const RETRIES_MAX = 10
-const RETRY_MS = 500
-
 /** A client, and what the model expects of it. */
 export interface Subject {
   /** null: the client sends no credentials. */
@@ -82,12 +79,7 @@ export class Prober {
     const { request, fixture, lists, error, deniesAsNotFound } = expectation
     const expected = expectedOutcome(subject, expectation, name)
     await this.restore(fixture)
-    let response = await this.send(subject.identity, expectation, name)
-    // A backup snapshot fails while any partition is unavailable, such as one that an earlier request has just created.
-    for (let count = 0; count < RETRIES_MAX && response.text.includes('snapshot-unavailable'); count++) {
-      await this.#rig.pass(RETRY_MS)
-      response = await this.send(subject.identity, expectation, name)
-    }
+    const response = await this.send(subject.identity, expectation, name)
     const { text } = response
     const check = (holds: boolean, problem: string): void => {
       if (holds) return

@@ -25,7 +25,7 @@ export interface Expectation {
   readonly deniesAsNotFound?: boolean
   /** The response is a list that contains `text` if and only if the client has `permission`. */
   readonly lists?: { readonly text: string; readonly permission: Permission }
-  /** The start of the error that an allowed request returns, if the command cannot succeed. */
+  /** The start of an error that an allowed request may return. */
   readonly error?: string
   /** The Redis command changes the state of its connection. */
   readonly endsSession?: boolean
@@ -70,7 +70,8 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /debug/profile/heap?seconds=0.001', 'alter cluster'],
     ['GET /debug/profile/heap-snapshot', 'alter cluster'],
     ['POST /v1/cluster-key/rotate', 'alter cluster'],
-    ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {} }],
+    // A 503 comes after authorization. test/broker/cuts.test.ts covers successful snapshots.
+    ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {}, error: '503' }],
     ['GET /v1/backups/compactions', 'cluster-action cluster'],
     ['CL.THROTTLE k 1000 1000 1', 'write limit resp'],
     ['PING', ''],
