@@ -30,18 +30,14 @@ const NOBODY: readonly ReplicaId[] = []
  * no clock, disk or network. Its entries are Kafka's record batches, and marks of no width for terms and voters, so that it
  * compares positions where Raft compares indexes.
  *
- * Whoever owns it owes it this:
- * 1. After each call `take` is called, and what it returns is done in its order before the next call: the log shows each change
- *    at once, though the disk follows later. Messages may leave at once; what they promise is on stable storage.
- * 2. `persisted` is told a hard state when it is on stable storage, and with it all that the journal was told before.
- * 3. `progressed` is called whenever the end of the log moved, or what it holds on stable storage, and when a cut is done.
- * 4. `stand` is called when no leader has been heard for an election timeout, which is another one each time, and `beat` at every
- *    heartbeat interval while the role is `pre-candidate`.
- * 5. Followers are told in heartbeats that it leads, and what is committed; `stepDown` is called where for an election timeout no
- *    quorum has answered them, and after the process stood still before anything else, unless one does.
- *    `Heartbeats` do this and the last for all groups of a broker (beats/heartbeats.ts).
- * 6. Messages may be lost, come twice or overtake each other. What was sent before the receiver started is not given to it.
- * 7. What lies before the `startOffset` of a message from the leader goes when it is convenient, as far as it is committed.
+ * The caller's contract:
+ * 1. After each call, call `take` and apply its result in order. The log shows each change at once. Messages may be sent at once.
+ * 2. Call `persisted` when a hard state, and every earlier journal record, is durable.
+ * 3. Call `progressed` when the end or the durable end of the log moves, and when a truncation completes.
+ * 4. Call `stand` after a randomized election timeout without a leader, and `beat` at each heartbeat interval of a `pre-candidate`.
+ * 5. Send heartbeats. Call `stepDown` if no quorum responds for an election timeout, even after a pause. `Heartbeats` does 4 and 5.
+ * 6. Messages may be lost, duplicated or reordered. Drop those that were sent before the receiver started.
+ * 7. Committed records before the `startOffset` of a leader's message may be deleted at any time.
  * 8. A replica whose log or journal was lost never comes back under its name.
  */
 export class RaftGroup {
@@ -74,6 +70,10 @@ export class RaftGroup {
   /** Kafka's leader epoch. */
   get term(): number {
     return this.#hardState.term
+  }
+
+  get isPersisted(): boolean {
+    return this.#isPersisted
   }
 
   /** The leader of the term; null: it is not known. */

@@ -102,6 +102,14 @@ describe('disks that are slow', () => {
     expect(handedOver()).toBe(before)
   })
 
+  test('on all brokers do not prevent an election', async () => {
+    const leader = await started()
+    others(leader).forEach(slowDown)
+    await cluster.done(leader.broker.stop())
+    const { ms } = await cluster.produce('t', 'late', others(leader))
+    expect(ms).toBeLessThan(20 * SLOW_SYNC_MS)
+  })
+
   test('on two brokers of three have the third one lead', async () => {
     const leader = await started()
     const [well] = others(leader)

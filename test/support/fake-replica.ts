@@ -26,6 +26,7 @@ export class FakeReplica implements LocalReplica {
       commit: { term: 1, minor: 0, offset: 0 },
       startOffset: 0,
       followers: [],
+      isPersisted: true,
     }
   }
 

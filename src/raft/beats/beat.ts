@@ -15,7 +15,7 @@ export const PATIENCE_MS_MAX = 2_000
 /** The state of a core that others than its owner look at. */
 export type GroupState = Pick<
   RaftGroup,
-  'self' | 'role' | 'term' | 'leader' | 'voters' | 'commit' | 'startOffset' | 'followers'
+  'self' | 'role' | 'term' | 'leader' | 'voters' | 'commit' | 'startOffset' | 'followers' | 'isPersisted'
 >
 
 /** A replica on this broker: one object as long as its core lives, since it is known by that. */

@@ -37,6 +37,16 @@ describe('the election timeouts of a broker', () => {
     expect(clock.due(3_400)).toEqual([replica])
   })
 
+  it('are extended by four times the duration of a slow write of the vote', () => {
+    clock.begin(replica, false, 0)
+    replica.group.isPersisted = false
+    expect(clock.due(4_000)).toEqual([])
+    replica.group.isPersisted = true
+    expect(clock.due(17_499)).toEqual([])
+    expect(clock.due(17_500)).toEqual([replica])
+    expect(clock.due(19_000)).toEqual([replica])
+  })
+
   it('do not pass while the peer is heard on which the leader is', () => {
     clock.begin(replica, false, 0)
     follow(0)

@@ -8,6 +8,12 @@ const TURN_SHARE = 0.6
 const CALM_SHARE = 4
 /** An election that nobody has won delays the next one of its candidate: by one election timeout more each time, and so many at most. */
 const FAILURES_MAX = 3
+/**
+ * An election needs several disk writes in sequence. A replica therefore extends its timeout by this multiple of the time
+ * that storing its own term and vote took. Otherwise no election could finish while all disks are slow.
+ */
+const WRITE_TIME_FACTOR = 3
+const WRITE_ALLOWANCE_MS_MAX = 30_000
 
 /** A broker that may lead groups of which replicas are here. */
 interface Peer {
@@ -28,6 +34,8 @@ interface Timeout {
   eagerUntilMs: number
   /** The elections in a row that it stood for and nobody won. */
   failures: number
+  /** How long after `sinceMs` the term or vote was last seen unstored. */
+  writeMs: number
 }
 
 /**
@@ -61,6 +69,7 @@ export class ElectionClock {
       sinceMs,
       eagerUntilMs: isPreferred ? sinceMs + FIRST_CHANCE_MS : sinceMs,
       failures: 0,
+      writeMs: 0,
     }
     this.#timeouts.set(replica, timeout)
     this.#alone.add(timeout)
@@ -102,6 +111,7 @@ export class ElectionClock {
     timeout.timeoutMs = this.#drawTurn(replica)
     timeout.peer = peer
     timeout.failures = 0
+    timeout.writeMs = 0
     peer.followers.add(timeout)
     this.#alone.delete(timeout)
   }
@@ -159,7 +169,7 @@ export class ElectionClock {
       if (missedMs < ELECTION_TIMEOUT_MS) continue
       for (const timeout of followers) if (missedMs >= timeout.timeoutMs) due.push(timeout)
     }
-    for (const timeout of this.#alone) if (clockMs - timeout.sinceMs >= timeout.timeoutMs) due.push(timeout)
+    for (const timeout of this.#alone) if (hasExpired(timeout, clockMs)) due.push(timeout)
     return due.map((timeout) => {
       if (timeout.replica.group.role === 'candidate')
         timeout.failures = Math.min(timeout.failures + 1, FAILURES_MAX)
@@ -171,6 +181,7 @@ export class ElectionClock {
 
   #wait(timeout: Timeout, clockMs: number): void {
     timeout.sinceMs = clockMs
+    timeout.writeMs = 0
     const isEager = clockMs < timeout.eagerUntilMs
     timeout.timeoutMs = isEager ? Math.max(BEAT_MS, 2 * timeout.timeoutMs) : this.#draw(timeout.failures)
   }
@@ -212,4 +223,15 @@ export class ElectionClock {
     }
     return peer
   }
+}
+
+/** Whether a replica without a live leader has waited long enough. The timeout does not run while its vote is being stored. */
+function hasExpired(timeout: Timeout, clockMs: number): boolean {
+  const waitedMs = clockMs - timeout.sinceMs
+  if (!timeout.replica.group.isPersisted) {
+    timeout.writeMs = waitedMs
+    return false
+  }
+  const allowanceMs = Math.min(WRITE_TIME_FACTOR * timeout.writeMs, WRITE_ALLOWANCE_MS_MAX)
+  return waitedMs >= timeout.timeoutMs + timeout.writeMs + allowanceMs
 }
