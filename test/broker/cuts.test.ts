@@ -115,7 +115,7 @@ it('who may not do what brokers do takes no cut, and finds no metadata log', asy
   }
   await client.call('CreateAcls', 3, { creations: [{ ...rule, host: '*', operation: 2, permissionType: 3 }] })
   const byName = await fetchOne(client, METADATA_TOPIC, { fetchOffset: 0 })
-  expect(byName.errorCode).toBe(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION)
+  expect(byName.errorCode).toBe(ERROR_CODES.TOPIC_AUTHORIZATION_FAILED)
   const byId = await fetchOne(client, '', { fetchOffset: 0 }, { version: 13, topicId: METADATA_TOPIC_ID })
   expect(byId.errorCode).toBe(ERROR_CODES.UNKNOWN_TOPIC_ID)
   expect((await post()).status).toBe(403)

@@ -289,11 +289,11 @@ function look(machine: WebhookMachine) {
 }
 
 it('webhooks take so much memory and no more, and give it back', () => {
-  const life = new Life()
+  const life = new Life(limitedMemory(128 * 1024 * 1024))
   const definition = { ...DEFINITION, headers: { 'x-long': 'x'.repeat(90_000) } }
   const starts = SOURCES.map((source) => ({ source, offset: 0, isAtEnd: true }))
   let count = 0
-  while (life.put(`w${count}`, { definition, starts }).kind === 'webhook') count++
+  while (count < 1_000 && life.put(`w${count}`, { definition, starts }).kind === 'webhook') count++
   expect(count).toBeGreaterThan(500)
   expect(count).toBeLessThan(1_000)
   expect(life.put('w0', { definition: DEFINITION }).kind).toBe('webhook')

@@ -27,7 +27,7 @@ class GeneratedClient {
 
   static void askLimits(LimitsApi limits, Map<String, Object> facts) throws ApiException {
     LimitDefinition login =
-        new LimitDefinition().limit(3).window("1h").algorithm(LimitDefinition.AlgorithmEnum.FIXED_WINDOW);
+        new LimitDefinition().limit(3L).window("1h").algorithm(LimitDefinition.AlgorithmEnum.FIXED_WINDOW);
     limits.putLimit("login", login).execute();
     Checks check = new Checks(new Check().name("login").key("ann").cost(2));
     facts.put("remaining", limits.checkLimits(check).execute().getCheckResult().getRemaining());
