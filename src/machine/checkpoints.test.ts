@@ -65,6 +65,22 @@ describe('a rolling checkpoint', () => {
     expect([...replayed.machine.values.entries()].sort()).toEqual([...machine.values.entries()].sort())
   })
 
+  test('is included in the end offset that a listener to committed events receives', async () => {
+    const log = new MemoryMachineLog()
+    const environment = new ManualEnvironment()
+    const options = { codec, log, environment, logger: silentLogger, batchBytesMax: 1_000_000 }
+    const runtime = new MachineRuntime<Entry, Entry, string>({ ...options, machine: new Shelf() })
+    let reportedEnd = 0
+    runtime.followCommitted((_, endOffset) => {
+      reportedEnd = endOffset
+    })
+    await runtime.start()
+    for (let count = 0; log.startOffset === 0; count++) {
+      await runtime.submit([`key ${count % KEYS}`, VALUE])
+      expect(reportedEnd).toBe(log.endOffset)
+    }
+  })
+
   test('keeps the log short where the same keys change for ever', async () => {
     const log = new MemoryMachineLog()
     const { runtime } = await start(log)

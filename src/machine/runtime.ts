@@ -435,7 +435,10 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     if (this.#isClosed || this.#decided.isEmpty) return !this.#isClosed
     if (this.#checkpoints !== null) {
       const wallMs = this.#environment.wallMs()
-      this.#stateEndOffset = this.#checkpoints.mixInto(this.#decided, this.#stateEndOffset, wallMs)
+      const sliceEnd = this.#checkpoints.mixInto(this.#decided, this.#stateEndOffset, wallMs)
+      // A checkpoint changes no state, but the listener must learn where the log ends.
+      if (sliceEnd > this.#stateEndOffset) this.#followed?.add([], sliceEnd)
+      this.#stateEndOffset = sliceEnd
     }
     const expected = this.#stateEndOffset
     const endOffset = this.#append(this.#decided.take())

@@ -70,8 +70,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /debug/profile/heap?seconds=0.001', 'alter cluster'],
     ['GET /debug/profile/heap-snapshot', 'alter cluster'],
     ['POST /v1/cluster-key/rotate', 'alter cluster'],
-    // A 503 comes after authorization. test/broker/cuts.test.ts covers successful snapshots.
-    ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {}, error: '503' }],
+    ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {} }],
     ['GET /v1/backups/compactions', 'cluster-action cluster'],
     ['CL.THROTTLE k 1000 1000 1', 'write limit resp'],
     ['PING', ''],
