@@ -46,9 +46,11 @@ export class TransactionalProducer {
     // The next epoch, or the timeout, aborts a transaction that its producer abandons.
     if (!(await this.#write(session, writes))) return 'aborted'
     if (openMs > 0) await this.#client.process.sleep(openMs)
-    this.#session = await this.#end(session, isCommit)
+    const { next, wasUnanswered } = await this.#end(session, isCommit)
+    // In version 1, a delayed EndTxn request can end a later transaction of the same epoch, also in Kafka (KIP-890).
+    this.#session = wasUnanswered && this.#version === 1 ? null : next
     if (!isCommit) return 'aborted'
-    return this.#session === null ? 'unknown' : 'committed'
+    return next === null ? 'unknown' : 'committed'
   }
 
   /** Obtains a new epoch if the last transaction failed, which completes that transaction. */
@@ -127,18 +129,24 @@ export class TransactionalProducer {
     return false
   }
 
-  /** Returns the session for the next transaction, or null if the coordinator did not confirm the result. */
-  async #end(session: Session, committed: boolean): Promise<Session | null> {
+  /** `next` is the session for the next transaction, or null if the coordinator did not confirm the result. */
+  async #end(
+    session: Session,
+    committed: boolean,
+  ): Promise<{ next: Session | null; wasUnanswered: boolean }> {
     const client = this.#client
     const { producerId, producerEpoch } = session
     const request = { transactionalId: this.#id, producerId, producerEpoch, committed }
+    let wasUnanswered = false
     for (;;) {
       const response = await client
         .callCoordinator(this.#id, 1, 'EndTxn', this.#version === 1 ? 4 : 5, request)
         .catch(nullIfUnanswered)
-      if (response?.errorCode === 0) return this.#version === 1 ? session : newSession(response)
-      if (response !== null && !client.isElsewhere(this.#id, response.errorCode))
-        if (!isRepeatable(response.errorCode)) return null
+      if (response === null) wasUnanswered = true
+      else if (response.errorCode === 0)
+        return { next: this.#version === 1 ? session : newSession(response), wasUnanswered }
+      else if (!client.isElsewhere(this.#id, response.errorCode) && !isRepeatable(response.errorCode))
+        return { next: null, wasUnanswered }
       await client.pause()
     }
   }
