@@ -1,4 +1,5 @@
-import { mkdir, mkdtemp, rm } from 'node:fs/promises'
+import { rmSync } from 'node:fs'
+import { mkdir, mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -92,7 +93,9 @@ const violations = await workload({
   log: console.log,
 })
 for (const { rule, detail } of violations) console.log(`${rule}: ${detail}`)
-if (violations.length === 0 && !values.keep) await rm(directory, { recursive: true, force: true })
+// Brokers of a cluster may still be writing. Their exit handler was registered earlier, so it kills them first.
+if (violations.length === 0 && !values.keep)
+  process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
 process.exit(violations.length === 0 ? 0 : 1)
 
 async function server(): Promise<CrashServer> {
