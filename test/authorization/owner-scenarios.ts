@@ -65,6 +65,8 @@ async function webhookPause(rig: OwnerRig): Promise<void> {
   )
   assert.equal(await rig.configure('admin', 'wes-in', 'retention.ms', '1'), NONE)
   await rig.cluster.pass(QUIET_MS)
+  // The shared reader may still have the record in memory, so its delivery alone does not prove that it was retained.
+  assert.ok((await rig.valuesOf('wes-in')).includes('2'), 'retention deleted the held record')
   await rig.allow('wes', 'read topic wes-in')
   await rig.eventually('the held record', () => rig.receivedAt('/wes').includes('2'))
   await rig.eventually('the metric', async () => (await rig.pausedCount('webhooks')) === 0)
