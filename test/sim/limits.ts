@@ -26,6 +26,7 @@ const STALE_MS_MAX = 2_000
 export class LimitClients {
   readonly #world: World
   readonly #asked = new Map<string, Asked[]>()
+  readonly #lives: Promise<void>[] = []
   #isSet = false
 
   constructor(world: World) {
@@ -44,12 +45,14 @@ export class LimitClients {
           asked.push(USERS.includes(name) ? await this.#use(name) : await this.#set(name))
         }
       }
-      this.#world.begin(live())
+      this.#lives.push(live())
     }
+    for (const life of this.#lives) this.#world.begin(life)
   }
 
   /** Has everybody look once more, and compares what they were told. @throws Violation */
   async finish(): Promise<void> {
+    await Promise.all(this.#lives)
     const clients = [...this.#asked].map(([name, asked]) => ({ name, asked }))
     for (const { name, asked } of clients) {
       const isUser = USERS.includes(name)
