@@ -36,3 +36,18 @@ it('a broker that waits for a cluster says why, once, and again after a minute',
   )
   expect(await countAfter(10)).toBe(2)
 })
+
+it('a broker that restarts while it waits for a cluster keeps its directory ID', async () => {
+  const options = BrokerOptions.from({ 'peer.listener': '127.0.0.1:0', 'peer.join': 'mill.example:9192' })
+  const network = { connect: () => new Promise(() => {}) } as unknown as Network
+  const fileSystem = new MemoryFileSystem()
+  const setting = { options, environment: new ManualEnvironment(), logger: keptLog('warn').logger }
+  const idAfterStart = async (): Promise<string> => {
+    void identify({ ...setting, network, fileSystem, isMember: false, listensForClaims: false })
+    await settled()
+    return String(fileSystem.peek(`${options.dataDirectory}/joining-directory-id`))
+  }
+  const first = await idAfterStart()
+  expect(first).toHaveLength(22)
+  expect(await idAfterStart()).toBe(first)
+})

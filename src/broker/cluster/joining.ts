@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Network } from '../../base/network.ts'
-import { type Uuid, uuidFromRandom, uuidFromString } from '../../base/uuid.ts'
+import { type Uuid, uuidFromRandom, uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { findMeta } from '../../storage/directory/directory-meta.ts'
 import { type FileSystem, readWhole, replaceFile } from '../../storage/files/file-system.ts'
@@ -29,6 +29,8 @@ const SILENT_ROUNDS = 4
 const ROUNDS_PER_LINE = 120
 /** Lists the peer addresses of the cluster that accepted this data directory, one on each line. */
 const JOINED_NAME = 'joined-cluster'
+/** Holds the directory ID that a broker's join requests carry, until one of them succeeds. */
+const JOINING_ID_NAME = 'joining-directory-id'
 
 /** Another broker, and where it is reached. */
 export interface Member {
@@ -101,7 +103,8 @@ export async function identify(setting: {
   const alone = { nodeId, clusterId: null, directoryId: undefined, hasJoined: false, members: [] }
   const isFounded = options.get('peer.initial.brokers') !== null
   if (isMember) return { ...alone, isFounder: false }
-  const directoryId = known ?? uuidFromRandom(environment.randomBytes(16))
+  const stored = known ?? (await readJoiningId(fileSystem, options.dataDirectory))
+  const directoryId = stored ?? uuidFromRandom(environment.randomBytes(16))
   const addresses = isFounded
     ? await agreeOnFounder(setting, directoryId)
     : (options.get('peer.join') ?? (await interruptedJoin(setting)))
@@ -109,14 +112,35 @@ export async function identify(setting: {
     if (setting.listensForClaims) await checkAddressUnclaimed(setting, directoryId)
     return { ...alone, directoryId: isFounded ? directoryId : undefined, isFounder: true }
   }
+  if (stored === null) {
+    // A request can arrive after a restart of its sender. With another ID, it would replace the restarted broker.
+    await fileSystem.makeDirectory(options.dataDirectory)
+    await replaceFile(
+      fileSystem,
+      options.dataDirectory,
+      JOINING_ID_NAME,
+      Buffer.from(uuidToString(directoryId)),
+    )
+  }
   const { clusterId, ...answer } = await join(setting, addresses, directoryId, isNodeSet ? nodeId : null)
+  if (known === null) {
+    // A directory that later loses its files must not return under this ID.
+    await fileSystem.unlink(`${options.dataDirectory}/${JOINING_ID_NAME}`)
+    await fileSystem.syncDirectory(options.dataDirectory)
+  }
   if (found === null) {
     // This precedes meta.properties, which would otherwise let the next start create a second cluster with the same ID.
     const lines = answer.members.map((member) => `${formatHostAndPort(member)}\n`)
-    await fileSystem.makeDirectory(options.dataDirectory)
     await replaceFile(fileSystem, options.dataDirectory, JOINED_NAME, Buffer.from(lines.join('')))
   }
   return { ...answer, clusterId, directoryId, hasJoined: true, isFounder: false }
+}
+
+/** Returns the directory ID of an earlier join attempt; null if there was none, or if its file is invalid. */
+async function readJoiningId(fileSystem: FileSystem, directory: string): Promise<Uuid | null> {
+  const path = `${directory}/${JOINING_ID_NAME}`
+  if ((await fileSystem.stat(path)) === null) return null
+  return uuidFromString(String(await readWhole(fileSystem, path)))
 }
 
 /** The addresses through which to resume a join that ended before the metadata log was created; null if there was none. */
