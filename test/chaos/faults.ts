@@ -2,7 +2,7 @@ import { resetConnections, restartedAgain, slowLink, starved, withoutFiles } fro
 import { CLIENTS } from './namespaces.ts'
 import { emptied, topicsComeAndGo, wiped, wrongClock } from './operations.ts'
 import type { Power } from './power/power.ts'
-import { addressesChanged, clockAheadAtStart, fileDamaged, rackLost } from './restarts.ts'
+import { addressesChanged, clockAheadAtStart, fileDamaged, journalDamaged, rackLost } from './restarts.ts'
 import type { Fault, Make, World } from './world.ts'
 
 const KILL_WHILE_STARTING_CHANCE = 0.2
@@ -186,7 +186,7 @@ const OF_LINKS_OF_MANY: readonly Make[] = [...OF_LINKS, cutInTwo, bridge, ring]
 const MANY = 4
 const OF_OPERATORS: readonly Make[] = [
   ...[emptied, emptied, wiped, topicsComeAndGo],
-  ...[addressesChanged, fileDamaged, fileDamaged, fileDamaged],
+  ...[addressesChanged, fileDamaged, fileDamaged, journalDamaged],
 ]
 const OF_CLOCKS: readonly Make[] = [wrongClock, wrongClock, clockAheadAtStart]
 const LINK_CHANCE = 0.4

@@ -1,6 +1,6 @@
 import { readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises'
 import { join, relative } from 'node:path'
-import type { Make, World } from './world.ts'
+import type { Fault, Make, World } from './world.ts'
 
 const DAY_MS = 86_400_000
 const RACKS = ['a', 'a', 'b', 'b', 'c']
@@ -69,24 +69,23 @@ const FILE_KINDS: readonly RegExp[] = [
   /\/leader-epoch-checkpoint$/,
   /^[a-z-]+-checkpoint$/,
   /^chaos(-table)?-\d+$/,
-  JOURNAL_FILES,
 ]
 
 /**
  * Stops a broker, then deletes, truncates or corrupts one of its files. Only a damaged journal may keep the broker from
  * starting, and the documented remedy for that is a new disk.
  */
-export const fileDamaged: Make = (world, victim) => {
+function damaged(what: string, kinds: readonly RegExp[], world: World, victim: number): Fault {
   const { cluster } = world
   let damagedPath = ''
   return {
-    name: `a file of ${victim} is damaged`,
+    name: `${what} of ${victim} is damaged`,
     victims: [victim],
     begin: async () => {
       // Only one replica of a partition may be damaged at a time.
       await world.inSync()
       await cluster.stop(victim)
-      damagedPath = await damageFile(world, cluster.dataDirectoryOf(victim))
+      damagedPath = await damageFile(world, cluster.dataDirectoryOf(victim), kinds)
     },
     end: async () => {
       await cluster.start(victim).catch(async (error: Error) => {
@@ -100,12 +99,22 @@ export const fileDamaged: Make = (world, victim) => {
   }
 }
 
+/** Damages a segment, an index, a checkpoint or a partition directory. */
+export const fileDamaged: Make = (world, victim) => damaged('a file', FILE_KINDS, world, victim)
+
+/** Damages one of the Raft journal's files. */
+export const journalDamaged: Make = (world, victim) => damaged('the journal', [JOURNAL_FILES], world, victim)
+
 /** Returns the path of the damaged file, relative to `directory`. */
-async function damageFile({ random, log }: World, directory: string): Promise<string> {
+async function damageFile(
+  { random, log }: World,
+  directory: string,
+  kinds: readonly RegExp[],
+): Promise<string> {
   const pick = <T>(items: readonly T[]): T => items[Math.floor(random() * items.length)]!
   const paths = (await readdir(directory, { recursive: true })).sort()
-  const kinds = FILE_KINDS.map((kind) => paths.filter((path) => kind.test(path)))
-  const path = join(directory, pick(pick(kinds.filter((matches) => matches.length > 0))))
+  const pathsByKind = kinds.map((kind) => paths.filter((path) => kind.test(path)))
+  const path = join(directory, pick(pick(pathsByKind.filter((matches) => matches.length > 0))))
   const stats = await stat(path)
   const damage = stats.isFile() && stats.size > 0 ? pick(['deleted', 'truncated', 'corrupted']) : 'deleted'
   const position = Math.floor(random() * stats.size)

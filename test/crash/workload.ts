@@ -100,12 +100,20 @@ function kafkajsClient(bootstrap: string): Kafka {
   return openKafkajs({ brokers: bootstrap.split(','), retry: RETRY })
 }
 
+/**
+ * kafkajs does not refresh its metadata after a request timeout. With its defaults, it retries a frozen leader until the
+ * metadata expires, five minutes later.
+ */
+const FAILOVER_MS = 5_000
+
 /** kafkajs's idempotent producer: one batch at a time for each partition in turn. */
 export async function kafkajsProducer(target: Target): Promise<Workload> {
   const name = 'kafkajs'
   const { bootstrap, topic, partitions, record } = target
-  const producer = kafkajsClient(bootstrap).producer({
+  const config = { brokers: bootstrap.split(','), retry: RETRY, requestTimeout: FAILOVER_MS }
+  const producer = openKafkajs(config).producer({
     idempotent: true,
+    metadataMaxAge: FAILOVER_MS,
     createPartitioner: Partitioners.DefaultPartitioner,
   })
   await producer.connect()

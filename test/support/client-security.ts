@@ -18,7 +18,7 @@ export function clientSecurity(): ClientSecurity {
 const HANDSHAKE_MS_MAX = 5_000
 
 /** The client of kafkajs, which says nothing. */
-export function openKafkajs(config: Pick<KafkaConfig, 'brokers' | 'retry'>): Kafka {
+export function openKafkajs(config: Pick<KafkaConfig, 'brokers' | 'retry' | 'requestTimeout'>): Kafka {
   const security = clientSecurity() as Pick<KafkaConfig, 'ssl' | 'sasl'>
   const patience = security.ssl === undefined ? {} : { connectionTimeout: HANDSHAKE_MS_MAX }
   return new Kafka({ ...config, ...security, ...patience, logLevel: logLevel.NOTHING })
