@@ -1,6 +1,6 @@
 import type { Environment } from '../base/environment.ts'
 import type { Address } from './address.ts'
-import { ConnectionError } from './client-error.ts'
+import { ConnectionError, TimeoutError } from './client-error.ts'
 import type { Connection } from './connection.ts'
 import { firstToAnswer } from './first-to-answer.ts'
 
@@ -127,6 +127,12 @@ export class BrokerPool {
     try {
       return await this.#openChecked(address)
     } catch (error) {
+      // The caller's request was not sent, so even a change is safe to retry on another broker.
+      if (error instanceof TimeoutError)
+        throw new ConnectionError(address, 'the broker accepted the connection but did not respond', {
+          sent: false,
+          cause: error,
+        })
       const isOurs = this.#bootstrap.some(({ host, port }) => host === address.host && port === address.port)
       if (!(error instanceof ConnectionError) || error.sent || isOurs || this.#closed) throw error
       throw new ConnectionError(

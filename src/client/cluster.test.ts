@@ -16,10 +16,15 @@ import {
   defaultListOffsetsResponse,
   defaultListOffsetsResponseTopicPartition,
 } from '../protocol/generated/produce-fetch.ts'
+import {
+  defaultDeleteTopicsResponse,
+  defaultDeleteTopicsResponseResponse,
+} from '../protocol/generated/topics.ts'
 import { ConnectionError, KafkaError } from './client-error.ts'
 import { Cluster } from './cluster.ts'
 import { resolveOffsets } from './offsets.ts'
 import { partitionKey } from './position.ts'
+import { deleteTopic } from './topic-admin.ts'
 
 const cleanUp: (() => unknown)[] = []
 afterEach(async () => {
@@ -35,6 +40,11 @@ async function open(count: number, leaders: Leaders, handlers: FakeHandlers = {}
   const settle = <T>(promise: Promise<T>): Promise<T> => advanceUntilSettled(environment, promise)
   return { environment, fake, cluster, settle }
 }
+
+const deleted = () => ({
+  ...defaultDeleteTopicsResponse(),
+  responses: [{ ...defaultDeleteTopicsResponseResponse(), name: 't' }],
+})
 
 describe('a cluster', () => {
   it('is reached through the first bootstrap address that answers', async () => {
@@ -121,6 +131,19 @@ describe('a cluster', () => {
     fake.leaders = { t: [3] }
     const leader = await settle(cluster.retrying({ topics: ['t'] }, () => cluster.leader('t', 0)))
     expect(leader.nodeId).toBe(3)
+  })
+
+  it('sends the next change to another broker after the controller has timed out', async () => {
+    const { fake, cluster, settle } = await open(2, {}, { DeleteTopics: deleted })
+    fake.broker(1).handlers = { DeleteTopics: () => NO_ANSWER }
+    await expect(settle(deleteTopic(cluster, 't'))).rejects.toThrow('may or may not have been applied')
+    await expect(settle(deleteTopic(cluster, 't'))).resolves.toBeUndefined()
+  })
+
+  it('retries a change that was not sent because the handshake with the controller timed out', async () => {
+    const { fake, cluster, settle } = await open(2, {}, { DeleteTopics: deleted })
+    fake.broker(1).handlers = { ApiVersions: () => NO_ANSWER }
+    await expect(settle(deleteTopic(cluster, 't'))).resolves.toBeUndefined()
   })
 
   it('opens connections anew after they broke', async () => {

@@ -135,7 +135,14 @@ export class Cluster {
     body: OutgoingRequestOf<Name>,
   ): Promise<IncomingResponseOf<Name>> {
     if (!this.nodeIds.includes(this.#controllerId)) return this.any(api, body)
-    return this.onNode(this.#controllerId, api, body)
+    try {
+      return await this.onNode(this.#controllerId, api, body)
+    } catch (error) {
+      // Changes are not retried after a timeout, so `retrying` does not see this error.
+      this.#controllerId = -1
+      this.#pool.rotate()
+      throw error
+    }
   }
 
   /** A connection to one broker, for what `onNode` cannot do. */
