@@ -175,6 +175,12 @@ export class SchedulerMachine
     else if (event.kind === 'history') this.#history.apply(event)
     else this.#held.apply(event)
     if (event.kind === 'gone') this.#runs.forget(event.id)
+    if (event.kind === 'held') this.#runs.retarget(event.schedule.id, event.schedule.definition.target.worker)
+    if (event.kind === 'ran' && event.run.state === 'available') {
+      // A worker can give a run back after the target has changed.
+      const target = this.#held.get(event.schedule)?.definition.target
+      if (target !== undefined) this.#runs.retarget(event.schedule, target.worker)
+    }
     if (event.kind === 'ran' || event.kind === 'runs')
       this.#held.chargeRuns(event.schedule, this.#runs.bytesOf(event.schedule))
   }

@@ -185,6 +185,18 @@ export class RunBook {
     this.#forgetOld(schedule)
   }
 
+  /**
+   * Removes a schedule's runs from the queue of any worker group but `worker`, and makes them due to be offered again. A
+   * worker receives the current payload with its run, and only the current target is authorized for that.
+   */
+  retarget(schedule: string, worker = ''): void {
+    for (const run of this.of(schedule)) {
+      if (run.state !== 'available' || run.work!.worker === worker) continue
+      const work = { ...run.work!, retryMs: run.firedMs }
+      this.apply({ kind: 'ran', schedule, run: { ...run, state: 'retrying', work } })
+    }
+  }
+
   /** Leaves out the first ones of those that are over, where they are too many. */
   #forgetOld(schedule: string): void {
     const known = this.#runs.get(schedule)!

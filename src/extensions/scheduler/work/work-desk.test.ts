@@ -244,3 +244,33 @@ it('runs are the same wherever the log begins anew', () => {
   const begin = () => new SchedulerMachine({ add: () => {} })
   expectCheckpointLaw<SchedulerEvent, SchedulerMachine>(begin, rig.events, look)
 })
+
+describe('a run that is queued when the target changes', () => {
+  const manual = { pattern: '@manually' }
+  const takeAs = (worker: string) =>
+    rig.do({
+      kind: 'work',
+      work: { kind: 'take', ask: { id: worker, worker, owner: worker, leaseMs: MINUTE }, waitMs: 0 },
+    })
+  beforeEach(() => {
+    put('a', manual)
+    rig.do({ kind: 'trigger', id: 'a' })
+  })
+
+  it.each(['never taken', 'given back'])('goes only to the new worker group if it was %s', (history) => {
+    if (history === 'given back') takeAs('w')
+    put('a', { ...manual, target: { worker: 'payroll', value: 'private' } })
+    if (history === 'given back') tell({ kind: 'leave', worker: 'w', askId: 'w' })
+    expect(takeAs('w').kind).toBe('nothing')
+    rig.pass(1_000)
+    expect(takeAs('w').kind).toBe('nothing')
+    expect(takeAs('payroll')).toMatchObject({ run: { work: { attempt: 1 } }, target: { value: 'private' } })
+  })
+
+  it('is written to the new topic', () => {
+    put('a', { ...manual, target: { topic: 'jobs', lease_ms: MINUTE, value: 'private' } })
+    expect(takeAs('w').kind).toBe('nothing')
+    rig.pass(1_000)
+    expect(runsOf('a')).toEqual(['0 running'])
+  })
+})
