@@ -51,3 +51,10 @@ it('retention keeps the records of a paused webhook until a day after it resumes
   environment.advance(24 * 3_600_000)
   expect(await awaited.from(partition)).toBe(40)
 })
+
+it('retention keeps the scheduled calls of a paused webhook', async () => {
+  const system = { partitionCount: 6, neededByAny: async () => 10 }
+  const partition = { topic: '__webhook_calls', log: rig(10).log, replica: { isLed: true } }
+  const awaited = new AwaitedRecords(system, new ManualEnvironment(), true)
+  expect(await awaited.from(partition as unknown as Partition)).toBe(10)
+})

@@ -1,6 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import type { SourceStart } from '../../machine/system/shell-command.ts'
 import type { OpenSystem } from '../../machine/system/system.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../protocol/webhook-calls.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 
@@ -35,7 +36,8 @@ export class AwaitedRecords {
   /** The first offset of a partition that is left; null: retention alone says. What a follower has begins where its leader does. */
   from(partition: Partition): Promise<number> | null {
     const { log, replica, topic, topicId, index } = partition
-    if (this.#system.partitionCount === 0 || isInternalTopic(topic)) return null
+    const isRead = topic === WEBHOOK_CALLS_TOPIC || !isInternalTopic(topic)
+    if (this.#system.partitionCount === 0 || !isRead) return null
     const nowMs = this.#environment.wallMs()
     const wantedStart = log.retainedFrom(nowMs)
     if (wantedStart === log.startOffset) return null
