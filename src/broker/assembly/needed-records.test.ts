@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
 import type { SourceStart } from '../../machine/system/shell-command.ts'
+import { plannedChanges } from '../metadata/config-rules.ts'
+import { topicConfigOf } from '../options/topic-config.ts'
 import type { Partition } from '../partition/partition.ts'
 import { NeededRecords } from './needed-records.ts'
 
@@ -123,4 +125,27 @@ it('a failed early query does not delay retention', async () => {
   await from()
   log.wantedStart = 9
   expect(await from()).toBe(Number.POSITIVE_INFINITY)
+})
+
+it.each([
+  ['delayed.target', 'out'],
+  ['counter.enable', 'true'],
+])('retention never gives up on an unavailable service after %s was removed', async (name, value) => {
+  const configs = new Map<string, string>()
+  for (const operation of ['set', 'delete'] as const) {
+    const changes = [{ name, operation, value }]
+    const planned = plannedChanges({ resource: 'topic', name: 'in', replace: false, changes }, configs)
+    for (const [key, text] of 'changes' in planned ? planned.changes : [])
+      if (text === null) configs.delete(key)
+      else configs.set(key, text)
+  }
+  const { delayedTarget: _, ...config } = topicConfigOf(configs, { setText: () => null })
+  const { configure, environment, from, compactedTo } = rig([null, null, null, Number.POSITIVE_INFINITY])
+  configure(config)
+  for (const neededFrom of [from, from, compactedTo]) {
+    expect(await neededFrom()).toBe(0)
+    environment.advance(2 * HOUR_MS)
+  }
+  await from()
+  expect(from()).toBeNull()
 })

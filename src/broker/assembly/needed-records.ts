@@ -5,7 +5,7 @@ import type { TopicConfig } from '../options/topic-config.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { SourceReaders } from './source-readers.ts'
 
-/** The time for which retention waits for a machine that can't say whether it needs anything of a topic that its system does not read. */
+/** How long retention waits for an unavailable service, unless the topic is known to have been a source. Then it waits indefinitely. */
 const SILENT_MS_MAX = 3_600_000
 /** The time for which such a machine is not asked about other partitions: each question may take half a minute. */
 const UNASKED_MS = 60_000
@@ -116,7 +116,7 @@ export class NeededRecords {
     const nowMs = this.#environment.monotonicMs()
     const known = this.#freedoms.get(partition)
     if (known?.config === config) return nowMs >= known.fromMs
-    this.#freedoms.set(partition, { config, fromMs: nowMs + SILENT_MS_MAX })
+    if (!config.hasBeenSource) this.#freedoms.set(partition, { config, fromMs: nowMs + SILENT_MS_MAX })
     return false
   }
 

@@ -8,14 +8,15 @@ export function isOwnerConfig(name: string): boolean {
 /**
  * Returns the changes that record `owner` for each service that the given configs start. A config that is removed keeps its
  * owner: the service still has records to process, and the client that removed the config has not been authorized for them.
+ * A missing owner is stored as an empty text, so that `hasBeenSource` also works without authentication.
  */
 export function ownerChanges(
   given: ReadonlyMap<string, string>,
   owner: string | undefined,
-): readonly (readonly [name: string, value: string | null])[] {
+): readonly (readonly [name: string, value: string])[] {
   const { isCounted, delayedTarget } = sourceConfigOf(new Map(given))
   return [
-    ...(isCounted ? [[OWNER_CONFIGS.counter, owner ?? null] as const] : []),
-    ...(delayedTarget === null ? [] : [[OWNER_CONFIGS.delayed, owner ?? null] as const]),
+    ...(isCounted ? [[OWNER_CONFIGS.counter, owner ?? ''] as const] : []),
+    ...(delayedTarget === null ? [] : [[OWNER_CONFIGS.delayed, owner ?? ''] as const]),
   ]
 }

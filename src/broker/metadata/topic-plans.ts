@@ -64,8 +64,7 @@ export function planTopic(
     if (isOwnerConfig(option)) return refused(ERROR_CODES.INVALID_CONFIG, `Only brokers can set ${option}`)
     configs.set(option, value.trim())
   }
-  for (const [option, value] of ownerChanges(configs, creation.owner))
-    if (value !== null) configs.set(option, value)
+  for (const [option, value] of ownerChanges(configs, creation.owner)) configs.set(option, value)
   const wrong = topicConfigsFault(configs, options, state.dynamicConfigs)
   if (wrong !== null) return refused(ERROR_CODES.INVALID_CONFIG, wrong)
   return {

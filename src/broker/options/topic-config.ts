@@ -36,6 +36,8 @@ interface RecordCare {
 
 /** The configs of a topic, parsed, as far as a partition needs them. Times in ms; -1 is no bound where the option says so. */
 export interface TopicConfig extends RecordCare {
+  /** Whether `delayed.target` or `counter.enable` is set or ever was. A service may then still need the records. */
+  readonly hasBeenSource: boolean
   readonly segmentBytesMax: number
   readonly segmentMs: number
   readonly segmentJitterMs: number
@@ -86,6 +88,7 @@ export function topicConfigOf(
       requiresFence: value('fence.required'),
       delayedTarget: value('delayed.target').trim(),
     }),
+    hasBeenSource: hasBeenSource(overrides),
     segmentBytesMax: value('segment.bytes'),
     segmentMs: value('segment.ms'),
     segmentJitterMs: value('segment.jitter.ms'),
@@ -123,6 +126,11 @@ export const SOURCE_CONFIG_NAMES: readonly string[] = ['counter.enable', 'delaye
 
 /** The hidden topic configs that store, as JSON, who last set `counter.enable` and `delayed.target` (ADR 45). */
 export const OWNER_CONFIGS = { counter: 'counter.enable.owner', delayed: 'delayed.target.owner' } as const
+
+/** Returns whether `delayed.target` or `counter.enable` is or was set. Their owner configs outlive them. */
+export function hasBeenSource(overrides: ReadonlyMap<string, string>): boolean {
+  return overrides.has(OWNER_CONFIGS.counter) || overrides.has(OWNER_CONFIGS.delayed)
+}
 
 type SourceSettings = Pick<TopicConfig, 'isCounted' | 'delayedTarget'> & {
   readonly counterOwner: Owner | undefined
