@@ -190,6 +190,26 @@ async function delayTopic(rig: OwnerRig): Promise<void> {
   await rig.eventually('the held record', async () => (await rig.valuesOf('dan-out')).includes('held'))
 }
 
+async function formerSources(rig: OwnerRig): Promise<void> {
+  await rig.addUser('fay', 'all topic fay*', 'write counter fay*')
+  await rig.kafka('fay', (client) => createTopics(client, ['fay-in'], { 'delayed.target': 'fay-out' }))
+  await rig.kafka('fay', (client) =>
+    createTopics(client, ['fay-n'], { 'counter.enable': 'true' }, { partitions: 2 }),
+  )
+  await rig.revoke('fay', 'all topic fay*')
+  await rig.produce('fay-in', 'held')
+  await rig.http('admin', 'POST', '/v1/topics/fay-n/records', { key: 'k', value: '1', partition: 1 })
+  assert.equal(await rig.configure('admin', 'fay-in', 'delayed.target', null), NONE)
+  assert.equal(await rig.configure('admin', 'fay-n', 'counter.enable', null), NONE)
+  await rig.cluster.pass(QUIET_MS)
+  assert.deepEqual([await rig.pausedCount('delayed'), await rig.pausedCount('counters')], [1, 1])
+  assert.match((await rig.get('/v1/delayed/fay-in')).blocked_reason!, /'read' permission on topic fay-in/)
+  await rig.allow('fay', 'all topic fay*')
+  await rig.eventually('the dead letter', async () => (await rig.valuesOf('fay-in.dlq')).includes('held'))
+  await rig.eventually('the increment', async () => (await rig.get('/v1/counters/fay-n/k')).value === '1')
+  assert.equal((await rig.http('admin', 'GET', '/v1/delayed/fay-in')).status, 404)
+}
+
 async function countedTopic(rig: OwnerRig): Promise<void> {
   await rig.addUser('cy', 'create topic cy', 'write counter cy')
   const create = () => rig.kafka('cy', (client) => createTopics(client, ['cy'], { 'counter.enable': 'true' }))
@@ -236,6 +256,7 @@ export const OWNER_SCENARIOS: Readonly<Record<string, (rig: OwnerRig) => Promise
   'a webhook gets no calls that were addressed to a deleted one of the same name': callsOfPredecessor,
   'a definition keeps the scope of the API key that saved it': apiKeyScope,
   'a delay topic holds records that its owner may not read, and no client can forge the owner': delayTopic,
+  'records that are pending after their config was removed pause visibly': formerSources,
   'a topic is counted only while its owner may read it and write the counters': countedTopic,
   'counters expire only while the owner of the ttl may delete them': counterExpiry,
 }

@@ -67,8 +67,10 @@ export class PauseMonitor {
     const paused = new Map<string, string>()
     let changeCount = 0
     for (const [name, reason] of watched.statuses()) {
+      const isRepeated = paused.has(name)
       if (reason !== null) paused.set(name, reason)
-      const isLogged = reason !== (watched.paused.get(name) ?? null) && ++changeCount <= LOGGED_MAX
+      const isLogged =
+        !isRepeated && reason !== (watched.paused.get(name) ?? null) && ++changeCount <= LOGGED_MAX
       if (isLogged && reason === null) this.#logger.info('service definition resumed', { service, name })
       else if (isLogged) this.#logger.warn('service definition paused', { service, name, reason })
       if (turn.isOver) await turn.next()

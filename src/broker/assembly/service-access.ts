@@ -67,6 +67,12 @@ export class BrokerServiceAccess implements ServiceAccess {
     return definition && this.denialOf(definition.owner, definition.rights, itself)
   }
 
+  readonly formerSourceDenial = (topicId: Uuid): string | null => {
+    const topic = this.#metadata.image.topicsById.get(topicId)
+    const isFormer = topic !== undefined && !this.#sources?.reads(topic.name, sourceConfigOf(topic.configs))
+    return isFormer ? this.sourceDenial(topicId) : null
+  }
+
   sourceOwner(topicId: Uuid): Owner | undefined {
     return this.#definitionOf(topicId)?.owner
   }

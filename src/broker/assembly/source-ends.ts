@@ -4,7 +4,7 @@ import type { SourceEnd, SourceTopic, SourceTopics } from '../../machine/system/
 import type { SystemSources } from '../../machine/system/system.ts'
 import { batchMaxTimestamp } from '../../protocol/record-batch.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import { sourceConfigOf } from '../options/topic-config.ts'
+import { hasBeenSource, sourceConfigOf } from '../options/topic-config.ts'
 import type { Partition } from '../partition/partition.ts'
 import { whole } from '../peers/shapes.ts'
 import { type SourceLeaders, SourceQuestion } from './source-question.ts'
@@ -33,16 +33,22 @@ export class SourceEnds {
   /** The topics that one system reads. */
   of(sources: Pick<SystemSources, 'reads'> | null): Pick<SourceTopics, 'find' | 'endOf' | 'offsetAt'> {
     return {
-      find: (topic) => this.#find(sources, topic),
+      find: (topic, includesFormer = false) => this.#find(sources, topic, includesFormer),
       endOf: (source, position) => this.#ends.ask(source, position),
       offsetAt: (source, atMs) => this.#offsets.ask(source, atMs),
     }
   }
 
-  #find(sources: Pick<SystemSources, 'reads'> | null, name: string): SourceTopic | null {
+  #find(
+    sources: Pick<SystemSources, 'reads'> | null,
+    name: string,
+    includesFormer: boolean,
+  ): SourceTopic | null {
     const topic = this.#metadata.image.topics.get(name)
-    if (topic === undefined || sources?.reads(name, sourceConfigOf(topic.configs)) !== true) return null
-    return { topicId: topic.id, partitionCount: topic.partitions.length }
+    if (topic === undefined || sources === null) return null
+    const isFound =
+      sources.reads(name, sourceConfigOf(topic.configs)) || (includesFormer && hasBeenSource(topic.configs))
+    return isFound ? { topicId: topic.id, partitionCount: topic.partitions.length } : null
   }
 
   async #endHere(partition: Partition, position: number): Promise<SourceEnd | null> {

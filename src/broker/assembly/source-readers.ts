@@ -109,10 +109,14 @@ export class SourceReaders {
     return reading === undefined ? null : (reading.reader?.unreadFrom ?? 0)
   }
 
-  /** The source topics and why each is paused. The leader of partition 0 reports a topic, so that the cluster counts it once. */
+  /**
+   * The source topics and why each is paused. The leader of partition 0 reports a topic, so that the cluster counts it once.
+   * After the config is removed, that partition may be drained, so every partition with unread records is reported.
+   */
   *statuses(): Iterable<DefinitionStatus> {
-    for (const { topic, topicId, index } of this.#readings.keys())
-      if (index === 0) yield [topic, this.#around.access.sourceDenial(topicId)]
+    for (const [{ topic, topicId, index }, { untilOffset }] of this.#readings)
+      if (index === 0 || untilOffset !== Number.POSITIVE_INFINITY)
+        yield [topic, this.#around.access.sourceDenial(topicId)]
   }
 
   /** See `SourceLimits.isUnchecked`. */

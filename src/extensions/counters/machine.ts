@@ -3,7 +3,7 @@ import type { Agenda } from '../../machine/moments/agenda.ts'
 import { StateMap } from '../../machine/state-map.ts'
 import { type MemoryPool, NO_USER } from '../../machine/system/memory-account.ts'
 import { unlimitedMemory } from '../../machine/system/memory-budget.ts'
-import type { DefinitionStatus, DenialOf } from '../../machine/system/service-access.ts'
+import type { DefinitionStatus, Denials } from '../../machine/system/service-access.ts'
 import type { SourceTopic } from '../../machine/system/source-topics.ts'
 import type { SystemDecision, SystemMachine, SystemNow } from '../../machine/system/system-machine.ts'
 import type { SystemSample } from '../../machine/system/system-metric.ts'
@@ -297,7 +297,7 @@ export class CounterMachine
   }
 
   /** Every machine has a copy of the settings, so only one reports them. */
-  *statuses(denialOf: DenialOf, partition: number): Iterable<DefinitionStatus> {
+  *statuses({ denialOf }: Denials, partition: number): Iterable<DefinitionStatus> {
     if (partition !== 0) return
     for (const [name, { settings }] of this.#namespaces.entries())
       if (settings !== null) yield [`${name} (ttl)`, expiryDenial(name, settings, denialOf)]

@@ -1,6 +1,7 @@
 import type { Uuid } from '../../base/uuid.ts'
 import type { Agenda } from '../../machine/moments/agenda.ts'
 import { type MemoryAccount, MemoryPool } from '../../machine/system/memory-account.ts'
+import type { DefinitionStatus, Denials } from '../../machine/system/service-access.ts'
 import type {
   Effect,
   FoundRecord,
@@ -252,6 +253,13 @@ export class DelayedMachine
 
   *checkpoint(): Generator<DelayedEvent, void, undefined> {
     for (const room of [...this.#rooms.all()]) yield* room.checkpoint(this.#rooms.copiesId)
+  }
+
+  *statuses({ formerSourceDenial }: Denials): Iterable<DefinitionStatus> {
+    for (const { id, topic, count } of [...this.#rooms.all()]) {
+      const denial = count === 0 ? null : formerSourceDenial(id.topicId)
+      if (denial !== null) yield [topic, denial]
+    }
   }
 
   samples(metric: string): Iterable<SystemSample> {

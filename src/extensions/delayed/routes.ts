@@ -49,12 +49,8 @@ async function inRoom(
   { parameters: { topic } }: HttpRequest,
   ask: (room: SourceTopic) => Promise<HttpAnswer | Refused>,
 ): Promise<HttpAnswer> {
-  const room = topic === COPIES_TOPIC ? null : (port.sourceTopics?.find(topic!) ?? null)
-  if (room === null)
-    return problem(
-      'not-found',
-      `${topic} is not a delay topic (one that holds records for later delivery): it does not exist, or its delayed.target config is not set`,
-    )
+  const room = topic === COPIES_TOPIC ? null : (port.sourceTopics?.find(topic!, true) ?? null)
+  if (room === null) return notADelayTopic(topic!)
   const answer = await ask(room)
   return isRefused(answer)
     ? problem(
@@ -64,10 +60,17 @@ async function inRoom(
     : answer
 }
 
+function notADelayTopic(topic: string): HttpAnswer {
+  return problem(
+    'not-found',
+    `${topic} is not a delay topic (one that holds records for later delivery): it does not exist, or its delayed.target config is not set`,
+  )
+}
+
 async function list(
   port: DelayedPort,
   room: SourceTopic,
-  { query }: HttpRequest,
+  { query, parameters: { topic } }: HttpRequest,
 ): Promise<HttpAnswer | Refused> {
   const { cursor, limit } = query
   const [fromPartition, fromOffset] = cursor === '' ? [0, 0] : cursor!.split('-').map(Number)
@@ -77,6 +80,8 @@ async function list(
   const refused = parts.find(isRefused)
   if (refused !== undefined) return refused
   const waiting = (parts as WaitingPart[]).reduce((sum, { count }) => sum + count, 0)
+  // A topic whose delayed.target was removed is listed until its last pending record is dead-lettered.
+  if (waiting === 0 && port.sourceTopics!.find(topic!) === null) return notADelayTopic(topic!)
   const records: object[] = []
   let next: string | null = null
   for (let partition = fromPartition!; partition < partitions.length && next === null; partition++) {

@@ -5,7 +5,7 @@ import { type VersionCondition, versionFault } from '../../base/version-conditio
 import type { TimerChange } from '../../machine/machine.ts'
 import { StateMap } from '../../machine/state-map.ts'
 import { MemoryPool } from '../../machine/system/memory-account.ts'
-import type { DefinitionStatus, DenialOf } from '../../machine/system/service-access.ts'
+import type { DefinitionStatus, Denials } from '../../machine/system/service-access.ts'
 import type { SystemDecision, SystemMachine, SystemNow } from '../../machine/system/system-machine.ts'
 import type { SystemSample } from '../../machine/system/system-metric.ts'
 import type { CheckResult } from './check-limits.ts'
@@ -335,7 +335,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
     if (rows.length > 0) yield rows
   }
 
-  *statuses(denialOf: DenialOf): Iterable<DefinitionStatus> {
+  *statuses({ denialOf }: Denials): Iterable<DefinitionStatus> {
     for (const [domain, limits] of this.#domains.entries())
       for (const [name, { owner, rule }] of limits.entries())
         yield [`${domain}/${name}`, denialOf(owner, rule, rightsOfRule)]

@@ -4,7 +4,7 @@ import { versionFault } from '../../base/version-condition.ts'
 import type { Agenda } from '../../machine/moments/agenda.ts'
 import { ClockWatch } from '../../machine/moments/clock-watch.ts'
 import { MemoryPool } from '../../machine/system/memory-account.ts'
-import type { DefinitionStatus, DenialOf } from '../../machine/system/service-access.ts'
+import type { DefinitionStatus, Denials } from '../../machine/system/service-access.ts'
 import type { Effect, SystemDecision, SystemMachine, SystemNow } from '../../machine/system/system-machine.ts'
 import type { SystemSample } from '../../machine/system/system-metric.ts'
 import { startBackfill } from './backfill.ts'
@@ -363,7 +363,7 @@ export class SchedulerMachine
     return this.#history.topicGone(topicId)
   }
 
-  *statuses(denialOf: DenialOf): Iterable<DefinitionStatus> {
+  *statuses({ denialOf }: Denials): Iterable<DefinitionStatus> {
     for (const held of this.#held.all()) yield [held.id, denialOfSchedule(held, denialOf)]
   }
 

@@ -3,7 +3,7 @@ import { isSameOwner } from '../../base/owner.ts'
 import { versionFault } from '../../base/version-condition.ts'
 import type { PartitionMemory } from '../../machine/system/memory-budget.ts'
 import { partitionKey } from '../../machine/system/outbox.ts'
-import { type DefinitionStatus, type DenialOf, SERVICE } from '../../machine/system/service-access.ts'
+import { type DefinitionStatus, type Denials, SERVICE } from '../../machine/system/service-access.ts'
 import type {
   Effect,
   EffectRecord,
@@ -118,7 +118,7 @@ export class WebhookMachine
     return withDenials(this.#answer(query), now)
   }
 
-  *statuses(denialOf: DenialOf): Iterable<DefinitionStatus> {
+  *statuses({ denialOf }: Denials): Iterable<DefinitionStatus> {
     for (const [id, { webhook }] of this.book.entries()) yield [id, denialOfWebhook(webhook, denialOf)]
   }
 

@@ -16,8 +16,8 @@ export interface GuardedLookups extends Omit<RecordLookups, 'find' | 'makeTopic'
 export function guardedTopics(topics: SourceTopics, access: ServiceAccess): SourceTopics {
   return {
     ...topics,
-    find(name) {
-      const topic = topics.find(name)
+    find(name, includesFormer) {
+      const topic = topics.find(name, includesFormer)
       if (topic === null) return null
       return {
         ...topic,

@@ -18,7 +18,7 @@ import { type KnownFence, SeenTokens } from './seen-tokens.ts'
 import {
   type Actor,
   type DefinitionStatus,
-  type DenialOf,
+  type Denials,
   OPEN_ACCESS,
   type ServiceAccess,
 } from './service-access.ts'
@@ -309,8 +309,8 @@ export class MachineShell<Command, Event, Reply, Query = never>
   }
 
   /** See SystemMachine.statuses. */
-  statuses(denialOf: DenialOf, partition: number): Iterable<DefinitionStatus> {
-    return this.#machine.statuses?.(denialOf, partition) ?? []
+  statuses(denials: Denials, partition: number): Iterable<DefinitionStatus> {
+    return this.#machine.statuses?.(denials, partition) ?? []
   }
 
   /** The topics that it has written to or read. */

@@ -37,11 +37,16 @@ export interface ServiceAccess {
   readonly denialOf: DenialOf
   /** Returns why the service may not process the records of a source topic, or null if it may. */
   sourceDenial(topicId: Uuid): string | null
+  /** The same, but null unless the topic's config was removed. The source readers report the other topics. */
+  readonly formerSourceDenial: (topicId: Uuid) => string | null
   sourceOwner(topicId: Uuid): Owner | undefined
   mayRead(actor: Actor, topicId: Uuid): boolean
   mayWrite(actor: Actor, topic: string): boolean
   mayCreate(actor: Actor, topic: string): boolean
 }
+
+/** The checks by which a machine finds its paused definitions. */
+export type Denials = Pick<ServiceAccess, 'denialOf' | 'formerSourceDenial'>
 
 /** Allows everything. For a machine or worker that runs outside of a broker. */
 export const OPEN_ACCESS: ServiceAccess = {
@@ -49,6 +54,7 @@ export const OPEN_ACCESS: ServiceAccess = {
   authorize: () => undefined,
   denialOf: () => null,
   sourceDenial: () => null,
+  formerSourceDenial: () => null,
   sourceOwner: () => undefined,
   mayRead: () => true,
   mayWrite: () => true,

@@ -41,8 +41,11 @@ export interface SourcePage {
 
 /** The topics that a system reads, for whoever tells how far it is with them. */
 export interface SourceTopics {
-  /** Returns null if this broker's metadata, which may be stale, has no such topic or the service does not read it. */
-  find(topic: string): SourceTopic | null
+  /**
+   * Returns null if this broker's metadata, which may be stale, has no such topic or the service does not read it.
+   * With `includesFormer`, it also finds a topic whose source config was removed.
+   */
+  find(topic: string, includesFormer?: boolean): SourceTopic | null
   /** Resolves to true when this broker's metadata is current, and to false if that cannot be confirmed now. See `ReadBarrier.pass`. */
   passBarrier(): Promise<boolean>
   /** Asks the leader of a source about its end, and about a reader that is at `position`; null: it can't be asked. */

@@ -378,7 +378,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
   /** The definitions of all machines that are led here. See SystemMachine.statuses. */
   *statuses(): Iterable<DefinitionStatus> {
     for (const machine of [...this.machines()])
-      yield* machine.statuses(this.#options.access.denialOf, this.#partitionOf.get(machine)!)
+      yield* machine.statuses(this.#options.access, this.#partitionOf.get(machine)!)
   }
 
   /** Partition whose machine answers for `key`; null while the topic is not there. */

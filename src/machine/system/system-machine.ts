@@ -4,7 +4,7 @@ import type { DecodedRecord, RecordHeader } from '../../protocol/records.ts'
 import type { Decision, Now } from '../machine.ts'
 import type { Agenda } from '../moments/agenda.ts'
 import type { PartitionMemory } from './memory-budget.ts'
-import type { Actor, DefinitionStatus, DenialOf } from './service-access.ts'
+import type { Actor, DefinitionStatus, DenialOf, Denials } from './service-access.ts'
 import type { SourceConfig } from './source-config.ts'
 import type { SystemSample } from './system-metric.ts'
 
@@ -177,7 +177,7 @@ export interface SystemMachine<Command, Event, Reply, Query = never> {
   /** The values of one of the system's metrics, read when somebody scrapes. Must be there where there are metrics. */
   samples?(metric: string): Iterable<SystemSample>
   /** Lists the machine's definitions and why each is paused, for the log and a metric. Iterated across turns. */
-  statuses?(denialOf: DenialOf, partition: number): Iterable<DefinitionStatus>
+  statuses?(denials: Denials, partition: number): Iterable<DefinitionStatus>
   /** The topic of these records was deleted before they were there. */
   undeliverable?(effect: Effect, now: SystemNow): SystemDecision<Command, Event, Reply>
 }
