@@ -66,6 +66,24 @@ it('a request arrives as it was given, and its answer comes back', async () => {
   expect(lookedUp).toEqual(['receiver.example'])
 })
 
+it('a request to this machine waits until the broker knows its own ports, and is blocked only if it names one', async () => {
+  const port = await receiver((_, response) => response.end())
+  const ownPort = await receiver((_, response) => response.end())
+  let onStarted = () => {}
+  const started = new Promise<void>((resolve) => {
+    onStarted = resolve
+  })
+  const rig = new EgressRig(LOOPBACK, {}, undefined, started)
+  opened.rigs.push(rig)
+  rig.ownPorts = null
+  const outcomes = [port, ownPort].map((one) => rig.outcome(`http://127.0.0.1:${one}/`))
+  const problem = rig.sender.problemOf(`http://127.0.0.1:${port}/`)
+  await promisesSettled()
+  rig.ownPorts = [ownPort]
+  onStarted()
+  expect(await Promise.all([...outcomes, problem])).toEqual([200, 'blocked', null])
+})
+
 it('a redirect to another place is an answer, and nobody goes there', async () => {
   let visitCount = 0
   const inside = await receiver((_, response) => {

@@ -22,6 +22,8 @@ interface DirectSenderOptions {
   /** Networks that are open in any way; see AddressRules. */
   readonly allowed: readonly IpNetwork[]
   readonly own: OwnListeners
+  /** Resolves when the broker's start has ended, and `own` therefore knows its ports. */
+  readonly started: Promise<void>
   readonly lookUp: LookUp
   /** The process', of which connections take as those of clients do. No limit if there is none. */
   readonly descriptors?: DescriptorBudget | undefined
@@ -44,6 +46,7 @@ export class DirectSender implements HttpSender {
   readonly #environment: Environment
   readonly #descriptors: DescriptorBudget | undefined
   readonly #rules: AddressRules
+  readonly #started: Promise<void>
   readonly #names: Names
   readonly #later: GivenLater
   /** By URL, as it was given. */
@@ -55,11 +58,12 @@ export class DirectSender implements HttpSender {
   #sweep: Timer | null = null
   #isClosed = false
 
-  constructor({ environment, descriptors, allowed, own, lookUp }: DirectSenderOptions) {
+  constructor({ environment, descriptors, allowed, own, started, lookUp }: DirectSenderOptions) {
     this.#environment = environment
     this.#descriptors = descriptors
     this.#later = new GivenLater(environment)
     this.#rules = new AddressRules(allowed, own)
+    this.#started = started
     this.#names = new Names(lookUp, environment)
   }
 
@@ -87,7 +91,7 @@ export class DirectSender implements HttpSender {
     if (addresses === null) return null
     if (addresses.length === 0)
       return `the webhook host ${destination.host} does not resolve to an IP address`
-    return this.#rules.mayReach(destination, addresses) ? null : this.#rules.problemOf(destination)
+    return (await this.#mayReach(destination, addresses)) ? null : this.#rules.problemOf(destination)
   }
 
   async close(): Promise<void> {
@@ -108,11 +112,18 @@ export class DirectSender implements HttpSender {
     return destination
   }
 
+  /** While the broker opens its listeners, the rules block every port of this machine. A denial is final only after that. */
+  async #mayReach(destination: Destination, addresses: readonly string[]): Promise<boolean> {
+    if (this.#rules.mayReach(destination, addresses)) return true
+    await this.#started
+    return this.#rules.mayReach(destination, addresses)
+  }
+
   /** Sends a request when the addresses of its destination were looked up and checked. */
   async #check(request: SentRequest, exchange: Exchange, destination: Destination): Promise<void> {
     const addresses = await this.#names.addressesOf(destination.host)
     if (addresses === null || addresses.length === 0) return exchange.fail('dns_error')
-    if (!this.#rules.mayReach(destination, addresses)) return exchange.fail('blocked')
+    if (!(await this.#mayReach(destination, addresses))) return exchange.fail('blocked')
     // What makes connections is loaded by the first request.
     const { Line } = await import('./line.ts')
     if (exchange.isOver) return

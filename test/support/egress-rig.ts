@@ -27,6 +27,7 @@ export class EgressRig {
     allowed: readonly string[],
     names: Readonly<Record<string, readonly string[] | null>> = {},
     descriptors?: DescriptorBudget,
+    started = Promise.resolve(),
   ) {
     this.names = new Map(Object.entries(names))
     this.sender = new DirectSender({
@@ -34,6 +35,7 @@ export class EgressRig {
       descriptors,
       allowed: allowed.map((text) => IpNetwork.of(text)!),
       own: { ports: () => this.ownPorts, addresses: () => ['127.0.0.1', '::1'] },
+      started,
       lookUp: async (name) => {
         this.lookedUp.push(name)
         const addresses = this.names.get(name) ?? null

@@ -114,7 +114,15 @@ export class Broker {
    * Opens the data directory, replays what was there, and serves. Rejects with an error of the storage (StorageError:
    * locked, damaged, no space) or of the system (a port that is taken), and leaves nothing open then.
    */
-  static async start(unchecked: BrokerSettings): Promise<Broker> {
+  static start(unchecked: BrokerSettings): Promise<Broker> {
+    let onEnded = () => {}
+    const started = new Promise<void>((resolve) => {
+      onEnded = resolve
+    })
+    return Broker.#start(unchecked, started).finally(onEnded)
+  }
+
+  static async #start(unchecked: BrokerSettings, started: Promise<void>): Promise<Broker> {
     const clock = new ClusterClock(unchecked.environment, unchecked.logger)
     const given = { ...unchecked, clock, environment: clock.environment }
     let broker: Broker | null = null
@@ -123,7 +131,7 @@ export class Broker {
       descriptors,
       admission: admissionOf(given),
       systems: SYSTEMS.map((system) => system.another()),
-      sender: ownSender({ ...given, descriptors }, () => broker?.ports ?? null),
+      sender: ownSender({ ...given, descriptors }, () => broker?.ports ?? null, started),
       ...given,
     }
     const observation = await observe(counted)

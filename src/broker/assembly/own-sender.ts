@@ -13,12 +13,14 @@ export interface SendingSettings extends BrokerSettings {
 export function ownSender(
   { options, environment, descriptors }: BrokerSettings,
   ports: () => readonly number[] | null,
+  started: Promise<void>,
 ): HttpSender {
   return new DirectSender({
     environment,
     descriptors,
     allowed: options.get('egress.allowed.networks').map((text) => IpNetwork.of(text)!),
     own: { ports, addresses: ownAddresses },
+    started,
     lookUp: systemLookUp(),
   })
 }
