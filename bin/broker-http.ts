@@ -65,7 +65,8 @@ export class BrokerHttp {
   constructor(io: Io, { http, lock, token }: ChangeOptions) {
     this.#io = io
     this.#fence = {
-      ...(lock === undefined ? {} : { 'fence-lock': lock }),
+      // In the acl and apikey commands, --lock is a list of resources and not a fence.
+      ...(typeof lock === 'string' ? { 'fence-lock': lock } : {}),
       ...(token === undefined ? {} : { 'fence-token': String(token) }),
     }
     const config = commandConfigOf(io)
@@ -113,7 +114,7 @@ export class BrokerHttp {
         const advice =
           cause !== null && Reflect.get(cause, 'code') === HUNG_UP
             ? `the server closed the connection; if it requires TLS, use https://${address} or --command-config FILE`
-            : "start a broker with 'millrace start', or pass its HTTP address with --http HOST:PORT"
+            : "start a broker with 'millrace start', or set its HTTP address with --http HOST:PORT, MILLRACE_HTTP or http.url in the --command-config file"
         throw new CliError(
           `cannot reach the broker's HTTP API at ${this.#brokers.map(formatAddress).join(' or ')} (${advice})`,
           EXIT_UNREACHABLE,

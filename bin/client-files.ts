@@ -9,6 +9,8 @@ export interface ClientFacts {
   /** Where Kafka's clients begin, at least one. */
   readonly brokers: readonly Address[]
   readonly http: Address
+  /** The `http.url` setting, if the default address does not apply. */
+  readonly httpUrl?: string | undefined
   readonly redis: Address
   /** The authority of the brokers' certificates, as PEM. `ca.pem` beside the files has it too. */
   readonly authority: string
@@ -33,10 +35,10 @@ function pathOf({ directory }: ClientFacts, name: string): string {
 }
 
 function javaSettings(facts: ClientFacts): string {
-  const { user, password, mechanism, brokers, authority } = facts
+  const { user, password, mechanism, brokers, authority, httpUrl } = facts
   return `# Client settings for Java, the Kafka tools and millrace. Usage: --command-config ${pathOf(facts, 'client.properties')}
 bootstrap.servers=${brokers.map(formatAddress).join(',')}
-security.protocol=SASL_SSL
+${httpUrl === undefined ? '' : `http.url=${httpUrl}\n`}security.protocol=SASL_SSL
 sasl.mechanism=${mechanism}
 sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="${user}" password="${password}";
 ssl.truststore.type=PEM

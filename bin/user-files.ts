@@ -28,7 +28,8 @@ export async function makeUserFiles(
   directory: string,
   { user, password, mechanisms }: Login,
 ): Promise<SecretFiles> {
-  const { ssl, sasl } = commandConfigOf(io).security
+  const { security, http: httpUrl } = commandConfigOf(io)
+  const { ssl, sasl } = security
   const ca = typeof ssl === 'object' && typeof ssl.ca === 'string' ? ssl.ca.match(CERTIFICATE) : null
   if (ca === null || sasl === undefined)
     throw new CliError(
@@ -49,6 +50,7 @@ export async function makeUserFiles(
     mechanism: mechanisms.find((one) => one.toLowerCase() === sasl.mechanism) ?? mechanisms.at(-1)!,
     brokers,
     http: { host, port: HTTP_PORT },
+    httpUrl,
     redis: { host, port: REDIS_PORT },
     authority,
     directory: null,

@@ -24,6 +24,15 @@ export interface ShownWebhook extends ApiDefinition {
   }
 }
 
+/** Returns why a webhook cannot deliver even if it is resumed, and the fix. Returns null if nothing blocks it. */
+export function blockedText({ id, state }: ShownWebhook): string | null {
+  if (state.reason === 'unauthorized')
+    return `webhook ${id} stays paused: ${state.blocked_reason}; grant the permission, or save the webhook as a user who has it`
+  if (state.reason === 'secrets_unavailable')
+    return `webhook ${id} stays paused: its secrets cannot be decrypted; restore the secrets key, or save the webhook with --secret and its credentials`
+  return null
+}
+
 /** The path of a webhook, or of what can be done with it. */
 export function webhookPath(id: string, deed = ''): string {
   return `/v1/webhooks/${encodeURIComponent(id)}${deed}`

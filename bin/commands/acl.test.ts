@@ -35,6 +35,14 @@ describe('millrace acl', () => {
     expect([gone.exitCode, ...gone.notes]).toEqual([3, 'error: no matching ACLs found for User:alice'])
   })
 
+  it('treats --lock as a resource, not as a fencing option', async () => {
+    expect((await say("acl add dora --allow write --lock 'red-*'")).notes).toEqual(['added 1 ACL'])
+    expect((await say("acl remove dora --lock 'red-*'")).notes).toEqual(['removed 1 ACL'])
+    expect((await say('apikey create --owner dora --allow write --lock job')).notes.join()).not.toContain(
+      'fencing',
+    )
+  })
+
   it('names users as Kafka does, where they are what somebody has a right to', async () => {
     const users = "--user alice --user User:bob --user 'team-*' --user '*'"
     await say(`acl add carol --allow create-tokens ${users}`)

@@ -73,6 +73,12 @@ async function backupRestore(
   io.note(
     `start the broker with: millrace start --data ${path}${nodeId === 1 ? '' : ` --set node.id=${nodeId}`}`,
   )
+  io.note(
+    'if the original broker used --config or --set, add them too: a backup does not contain the settings that enable TLS, authentication and ACLs',
+  )
+  io.note(
+    `if you use webhooks, first copy the original secrets.key to ${path}, or to the path in secrets.key.file if that is set`,
+  )
   return EXIT_OK
 }
 

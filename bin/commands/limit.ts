@@ -116,10 +116,10 @@ function textOf({ counts, owner, blocked_reason: reason, ...rule }: ShownLimit):
 /** The `limit` group of commands. */
 export function limitCommands(program: Command, wiring: Wiring): void {
   const group = program.command('limit').description('manage rate limits')
-  const command = (words: string): Command =>
+  const command = (words: string, fallback = 'the domain named default'): Command =>
     withHttpOption(group.command(words)).option(
       '--domain <name>',
-      'domain (namespace) of the rate limits; if omitted, the domain named default',
+      `domain (namespace) of the rate limits; if omitted, ${fallback}`,
     )
   const set = withRuleOptions(command('set <name>'))
     .description('create or replace a rate limit')
@@ -153,5 +153,5 @@ export function limitCommands(program: Command, wiring: Wiring): void {
   limitTopCommand(command('top <name>'), wiring)
   limitWatchCommand(command('watch'), wiring)
   limitSimulateCommand(group, wiring)
-  limitImportCommand(command('import <files...>'), wiring)
+  limitImportCommand(command('import <files...>', 'the domain that each file names'), wiring)
 }

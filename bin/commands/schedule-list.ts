@@ -10,6 +10,8 @@ import { nextText, type ShownSchedule, schedulePath } from '../schedule-http.ts'
 import { renderTable } from '../table.ts'
 import type { Wiring } from '../wiring.ts'
 
+const ZONE_PREFIX = /^\s*(?:CRON_)?TZ=(\S+)/
+
 interface ListOptions extends HttpOption {
   readonly prefix: string
   readonly count: number
@@ -46,7 +48,7 @@ async function scheduleList(
       { title: 'NEXT' },
     ]
     const rows = schedules.map((one) => {
-      const { id, pattern, zone = 'UTC', target, state } = one
+      const { id, pattern, zone = ZONE_PREFIX.exec(pattern)?.[1] ?? 'UTC', target, state } = one
       return [
         id,
         pattern,

@@ -93,6 +93,14 @@ describe('millrace user --files', () => {
     expect(asBob.notes.join()).toContain('CLUSTER_AUTHORIZATION_FAILED')
   })
 
+  it("copies http.url from the administrator's settings", async () => {
+    const [config, directory] = [join(testDirectory(), 'admin.properties'), join(testDirectory(), 'gina')]
+    const line = 'http.url=https://broker.example:8443'
+    writeFileSync(config, `${readFileSync(join(security, 'client.properties'), 'utf8')}${line}\n`)
+    await sayAs(config, `user add gina --files ${directory}`)
+    expect(readFileSync(join(directory, 'client.properties'), 'utf8').split('\n')).toContain(line)
+  })
+
   it('reports a missing ACL as denied access, not as a missing topic', async () => {
     const directory = join(testDirectory(), 'frank')
     await admin(`user add frank --files ${directory}`)

@@ -9,7 +9,7 @@ import { CliError, EXIT_OK, EXIT_USAGE } from '../exit-code.ts'
 import type { Io } from '../io.ts'
 import { parseLength } from '../lock-http.ts'
 import { collectNames, collectPair, collectPairs, parseCount } from '../parse.ts'
-import { given, type ShownWebhook, webhookPath } from '../webhook-http.ts'
+import { blockedText, given, type ShownWebhook, webhookPath } from '../webhook-http.ts'
 import type { Wiring } from '../wiring.ts'
 
 interface AddOptions extends ChangeOptions {
@@ -57,6 +57,8 @@ async function webhookAdd(
   io.note(
     `${isNew ? 'created' : 'updated'} webhook ${id}: delivers ${shown.topics.join(', ')} to ${shown.url}`,
   )
+  const blocked = blockedText(shown)
+  if (blocked !== null) io.note(blocked)
   for (const topic of shown.state.missing_topics)
     io.note(`topic ${topic} does not exist yet; webhook delivery starts when it is created`)
   // Whoever has given it knows it.

@@ -4,7 +4,7 @@ import { rightOf } from '../counter-http.ts'
 import { EXIT_OK } from '../exit-code.ts'
 import type { Io } from '../io.ts'
 import { parseLength } from '../lock-http.ts'
-import { given, type ShownWebhook, webhookPath } from '../webhook-http.ts'
+import { blockedText, given, type ShownWebhook, webhookPath } from '../webhook-http.ts'
 import type { Wiring } from '../wiring.ts'
 import { showSecret } from './webhook-add.ts'
 
@@ -39,15 +39,16 @@ const DEEDS: readonly Deed[] = [
 async function webhookChange(
   io: Io,
   json: boolean,
-  { method, path, done }: Deed,
+  { name, method, path, done }: Deed,
   ids: readonly string[],
   options: ChangeOptions,
 ): Promise<number> {
   const http = new BrokerHttp(io, options)
   for (const id of ids) {
     const answer = rightOf(await http.askJson(method, webhookPath(id, path)))
+    const blocked = name === 'resume' ? blockedText(answer as ShownWebhook) : null
     if (json) await io.out(`${JSON.stringify(answer)}\n`)
-    else io.note(`${done} webhook ${id}`)
+    else io.note(blocked ?? `${done} webhook ${id}`)
   }
   return EXIT_OK
 }

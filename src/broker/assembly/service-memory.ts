@@ -26,6 +26,7 @@ export function memoryConfigOf(
       return weightOf(service) / services.reduce((sum, name) => sum + weightOf(name), 0)
     }),
     userPercent: (user) => (hasUsers ? (overrides().get(user) ?? userPercent()) : 100),
+    hasOverride: (user) => hasUsers && overrides().has(user),
     resourcePercent: dynamicNumber('service.memory.per.resource.percent', options, metadata),
   }
 }

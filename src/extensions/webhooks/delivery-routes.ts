@@ -69,7 +69,7 @@ async function test(webhooks: Webhooks, request: HttpRequest): Promise<HttpAnswe
     return problemAnswer({
       fault: 'secrets-unavailable',
       detail:
-        'this broker does not have the secrets key that encrypted them: restore the key, or set the secrets again',
+        "this broker does not have the secrets key that encrypted the webhook's secrets: restore the key, or set the secrets again",
     })
   const ports = { environment, sender: redactingSender(sender, () => webhook.definition) }
   const tried = await tryWebhook(webhook, request.body as TrialRequest, ports)

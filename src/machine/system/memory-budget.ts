@@ -8,6 +8,8 @@ export interface MemoryConfig {
   fraction(): number
   /** See `PoolLimits`. */
   userPercent(user: string): number
+  /** Whether the user's percentage comes from `service.memory.per.user.overrides`. */
+  hasOverride?(user: string): boolean
   resourcePercent(): number
 }
 
@@ -113,7 +115,11 @@ export class MemoryBudget {
     const percent = level === 'user' ? config.userPercent(user) : config.resourcePercent()
     const subject =
       level === 'resource' ? resource : user === NO_USER ? 'state without an owner' : `user ${user}`
-    return `${subject} has used its share of the ${this.#service} service's memory (${LIMIT_CONFIGS[level]}=${percent}, ${budget})`
+    const setting =
+      level === 'user' && config.hasOverride?.(user)
+        ? `service.memory.per.user.overrides=${user}:${percent}`
+        : `${LIMIT_CONFIGS[level]}=${percent}`
+    return `${subject} has used its share of the ${this.#service} service's memory (${setting}, ${budget})`
   }
 }
 
