@@ -5,6 +5,7 @@ import { resemblesDelayHeader } from './misspelt-delay.ts'
 export const DELIVER_AT = 'deliver-at'
 export const DELIVER_AFTER = 'deliver-after'
 export const SCHEDULE_ID = 'schedule-id'
+const RUN_ID = 'run-id'
 
 /** The fault by which a topic with `delayed.target` refuses a record: its headers say no time, or no name, or it is larger than a machine can bring on its way. */
 export type DeliveryFault = 'no-delivery' | 'misspelt-delivery' | 'no-schedule-id' | 'too-large-to-wait'
@@ -110,6 +111,15 @@ export class DeliveryHeaders {
     else if (isNamed(DELIVER_AFTER, bytes, nameStart, nameLength))
       this.#afterMs = this.#time(this.#readAfter, bytes, valueStart, valueLength)
     else if (isNamed(SCHEDULE_ID, bytes, nameStart, nameLength)) this.#takeId(bytes, valueStart, valueLength)
+    else if (this.scheduleId !== null && isNamed(RUN_ID, bytes, nameStart, nameLength))
+      this.#takeRunId(bytes, valueStart, valueLength)
+  }
+
+  /** The scheduler gives all runs of a schedule the same `schedule-id`. Each waits under its run ID, so that none replaces another. */
+  #takeRunId(bytes: Buffer, start: number, length: number): void {
+    const runId = bytes.utf8Slice(start, start + Math.max(0, Math.min(length, 2 * ID_BYTES_MAX)))
+    if (!runId.startsWith(`${this.scheduleId}@`)) return
+    this.scheduleId = length <= ID_BYTES_MAX && isScheduleId(runId) ? runId : null
   }
 
   readonly #readAfter = (text: string): number | null => {

@@ -5,6 +5,7 @@ import { Scrape } from '../../../test/support/scrape.ts'
 import { TransactionalClient } from '../../../test/support/transactional-client.ts'
 import { recordsOf, WaitingRoomRig } from '../../../test/support/waiting-rooms.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { runIdOf, runRecord } from '../scheduler/run-record.ts'
 import { WAITING } from './delayed-metrics.ts'
 import { ENDED_MAX } from './room.ts'
 
@@ -352,4 +353,15 @@ it.each([
   const words = Object.entries(configs).map(([name, text]) => `--set ${name}=${text.replace(' ', '+')}`)
   const { exitCode, notes } = await rig.done(sayTo(rig.broker.port, `topic alter orders ${words.join(' ')}`))
   expect([exitCode, notes.join()]).toEqual([1, expect.stringContaining('delayed.target')])
+})
+
+it('the runs of a schedule do not replace each other', async () => {
+  const target = { topic: 'orders.delay', value: 'run', ...in10s }
+  for (const forMs of [0, 1]) {
+    const run = runRecord(target, 'report', { id: runIdOf('report', forMs), forMs, firedMs: forMs })
+    const headers = Object.fromEntries(run.headers!.map((header) => [header.key, String(header.value)]))
+    await rig.write('orders.delay', [{ value: run.value!, headers }])
+  }
+  await rig.pass(11_000)
+  expect(await rig.valuesOf('orders')).toEqual(['run', 'run'])
 })
