@@ -3,7 +3,7 @@ import { ANONYMOUS, type Principal } from '../../base/access.ts'
 import { channelBinding } from '../../base/channel-binding.ts'
 import type { LogFields } from '../../base/logger.ts'
 import { plainHost } from '../../base/plain-host.ts'
-import type { ConnectionInfo } from './handler.ts'
+import type { ConnectionInfo, SessionLifetime } from './handler.ts'
 
 let connectionsMade = 0
 
@@ -18,6 +18,7 @@ export class ConnectionFacts implements ConnectionInfo {
   principal: Principal = ANONYMOUS
   /** It has said who it is by a delegation token. */
   isByToken = false
+  session: SessionLifetime | undefined = undefined
   clientSoftwareName = 'unknown'
   clientSoftwareVersion = 'unknown'
   closed = false

@@ -72,12 +72,22 @@ export interface RequestContext {
   keepFrame(): void
 }
 
+/** The two ways in which a SASL session ends. */
+export interface SessionLifetime {
+  /** When the session expires, on the monotonic clock. Infinite if it does not. */
+  readonly endsMs: number
+  /** Whether its user, delegation token or cluster key was removed. */
+  readonly isRevoked: (() => boolean) | undefined
+}
+
 /** A client's connection as handlers see it. */
 export interface ConnectionInfo extends Caller {
   /** Unique in this process. */
   readonly id: number
   /** It has said who it is by a delegation token, and so gets no further one. */
   readonly isByToken: boolean
+  /** The SASL session, if there is one. It is checked when a request arrives, so only a handler that waits needs it. */
+  readonly session?: SessionLifetime | undefined
   /** Address of the client, without a port; IPv4 addresses in their own form also on a dual-stack socket. */
   readonly clientHost: string
   readonly clientPort: number

@@ -224,6 +224,7 @@ export class Login {
     this.#sessionMechanism = mechanism
     this.#client.principal = session.principal
     this.#client.isByToken = session.isByToken
+    this.#client.session = { endsMs: this.#endsMs, isRevoked: session.isRevoked }
     this.#setting.accepted(this.#client, mechanism, session)
     return lifetimeMs === Number.POSITIVE_INFINITY ? 0 : lifetimeMs
   }

@@ -4,6 +4,7 @@ import { scramKeys } from '../../../test/support/scram-user.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { ApiKeys } from '../api-keys/api-keys.ts'
 import { ConfiguredUsers } from './configured-users.ts'
+import { keysText, withAccountId } from './keys-text.ts'
 import { PasswordChecks } from './password-checks.ts'
 import { UserAccounts } from './user-accounts.ts'
 
@@ -85,6 +86,18 @@ describe('a user', () => {
     const isRight = accounts.isPassword('alice', 'secret', 'host')
     await accounts.change([{ user: 'alice', keys: [[SHA_256, null]] }])
     expect(await isRight).toBe(false)
+  })
+
+  it('loses its sessions if a metadata snapshot replaces it with a new user of the same name', async () => {
+    await accounts.change([{ user: 'alice', keys: [[SHA_256, await scramKeys('first')]] }])
+    const session = accounts.scramSession('alice', SHA_256)
+    const keys = await scramKeys('second')
+    await accounts.change([{ user: 'alice', keys: [[SHA_256, keys]] }])
+    expect(session.isRevoked!()).toBe(false)
+    const texts = [[SHA_256, withAccountId(keysText(keys), 'another')]] as const
+    await store.change([{ table: 'user', name: 'alice', texts }])
+    expect(session.isRevoked!()).toBe(true)
+    expect(accounts.scramSession('alice', SHA_256).isRevoked!()).toBe(false)
   })
 
   it('hears why it can not be changed', async () => {

@@ -36,7 +36,7 @@ export class UserAccounts implements Passwords, UserNames {
   readonly #decoySecret: () => Buffer
   readonly #randomBytes: (count: number) => Buffer
   /** Of users that are there, as far as they were asked about. */
-  readonly #deletions = new Map<string, { isDone: boolean }>()
+  readonly #deletions = new Map<string, { readonly accountId: string; isDone: boolean }>()
 
   /** `decoySecret`: the secret that decoys are made of, the same on all brokers. */
   constructor(
@@ -50,7 +50,7 @@ export class UserAccounts implements Passwords, UserNames {
     this.#checks = checks
     this.#decoySecret = decoySecret
     store.subscribe((table, name) => {
-      if (table === 'user' && !this.has(name)) this.#noteDeletion(name)
+      if (table === 'user') this.#checkDeletion(name)
     })
   }
 
@@ -90,15 +90,18 @@ export class UserAccounts implements Passwords, UserNames {
 
   /** Returns a check of whether this user has been deleted since, even if a new user has the same name. */
   #deletionOf(user: string): () => boolean {
-    if (!this.has(user)) return () => true
-    const deletion = this.#deletions.get(user) ?? { isDone: false }
+    const accountId = this.idOf(user)
+    if (accountId === null) return () => true
+    const deletion = this.#deletions.get(user) ?? { accountId, isDone: false }
     this.#deletions.set(user, deletion)
     return () => deletion.isDone
   }
 
-  #noteDeletion(user: string): void {
+  /** Compares account ids, because a broker that catches up from a snapshot sees a deletion and a re-creation as one change. */
+  #checkDeletion(user: string): void {
     const deletion = this.#deletions.get(user)
-    if (deletion !== undefined) deletion.isDone = true
+    if (deletion === undefined || deletion.accountId === this.idOf(user)) return
+    deletion.isDone = true
     this.#deletions.delete(user)
   }
 

@@ -76,6 +76,7 @@ const NO_SNAPSHOT = { endOffset: -1, epoch: -1 }
  *   also where Kafka lets them read: a follower that has fallen behind is no place for who does not know that it is one.
  * - A reader of committed records gets none behind an open transaction, and a list of the aborted ones (E11).
  * - Whether the client may read a topic is looked at in each pass, so that a changed rule holds for sessions and for what waits.
+ * - A fetch can wait for weeks, so it ends when its SASL session expires, and returns no records after that is revoked.
  * - Who owes for more than its consumer_byte_rate is answered at once, with nothing.
  *
  * Versions:
@@ -187,7 +188,8 @@ class PendingFetch {
       request.rackId !== '' ||
       request.replicaId === DEBUGGING_REPLICA_ID ||
       request.replicaState.replicaId === DEBUGGING_REPLICA_ID
-    this.#deadlineMs = options.environment.monotonicMs() + request.maxWaitMs
+    const sessionEndsMs = context.connection.session?.endsMs ?? Number.POSITIVE_INFINITY
+    this.#deadlineMs = Math.min(options.environment.monotonicMs() + request.maxWaitMs, sessionEndsMs)
   }
 
   /** Whether the client may read the topic; undefined: an id that no topic has, of which it may hear. Followers need the right to the cluster instead (CVE-2018-1288). */
@@ -208,7 +210,8 @@ class PendingFetch {
       if (sure !== null) await sure
       const readings: Reading[] = []
       const bytes = await this.#read(readings)
-      if (this.#context.connection.closed) {
+      const { closed, session } = this.#context.connection
+      if (closed || session?.isRevoked?.() === true) {
         release(readings)
         return CLOSE_CONNECTION
       }
