@@ -1,5 +1,5 @@
 import type { Caller } from './access.ts'
-import type { HttpAnswer } from './http-route.ts'
+import type { HttpAnswer, HttpRequest } from './http-route.ts'
 import { lackText, type Right } from './rights.ts'
 
 /** A kind of problem with a request. `name` is part of its type, so that programs can tell it from others. */
@@ -42,6 +42,13 @@ export const NOT_ALLOWED: ProblemKind = { name: 'permission-denied', status: 403
 export function notAllowed(caller: Caller, right: Right): HttpAnswer {
   const { operation, type, name } = right
   return problemOf(NOT_ALLOWED, lackText(caller, right), { operation, resource_type: type, resource: name })
+}
+
+/** Returns the error response if a client that has waited no longer has its login or a permission, otherwise null. */
+export function revokedAccess(request: HttpRequest, right: Right): HttpAnswer | null {
+  const isAllowed =
+    request.principal.isOver?.() !== true && request.sees(right.operation, right.type, right.name)
+  return isAllowed ? null : notAllowed(request, right)
 }
 
 /** The error by which a route leaves the answer to whoever serves it. */

@@ -2,6 +2,7 @@ import type { Principal } from '../../base/access.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { LockTokens } from '../../base/fence.ts'
 import { FirstNames, type Page } from '../../base/first-names.ts'
+import { ProblemError, revokedAccess } from '../../base/http-problem.ts'
 import type { HttpRequest } from '../../base/http-route.ts'
 import { isRefused, type Refused } from '../../machine/answers.ts'
 import { partitionOfKey } from '../../machine/partition-of-key.ts'
@@ -51,12 +52,13 @@ export class Locks {
   /**
    * Asks for a lock, and waits for it. Where the client goes meanwhile, nothing is left of its request. Who waits does so by an HTTP
    * request.
+   * @throws ProblemError with status 403 if the client lost its permission or login while it waited
    */
   async acquire(asked: Omit<Ask, 'id'>, waitMs: number, request: HttpRequest): Promise<LockReply | Refused> {
     const { environment } = this.#port
     if (environment === null) return { refused: 'loading' }
     const ask: Ask = { ...asked, id: this.#newId(environment) }
-    // A client with an Idempotency-Key comes back for the answer.
+    // Never withdrawn: a retry with the same Idempotency-Key gets the stored response, which must stay true.
     if (request.idempotency !== undefined)
       return this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs }, request)
     if (waitMs === 0)
@@ -116,6 +118,11 @@ export class Locks {
         { kind: 'acquire', ask: { ...ask, attempt }, waitMs: leftMs },
         request,
       )
+      const denial = revokedAccess(request, { operation: 'write', type: 'lock', name: ask.name })
+      if (denial !== null) {
+        this.#withdrawalsOf(ask.name, environment).add(ask)
+        throw new ProblemError(denial)
+      }
       const isOver = isRefused(reply) ? leftMs === 0 : reply.kind !== 'waiting'
       if (isOver) return reply
       if (isRefused(reply)) await passed(environment, Math.min(AGAIN_MS, leftMs))

@@ -1,4 +1,4 @@
-import { notAllowed } from '../../../base/http-problem.ts'
+import { notAllowed, revokedAccess } from '../../../base/http-problem.ts'
 import { type HttpAnswer, type HttpRequest, type HttpRoute, jsonAnswer } from '../../../base/http-route.ts'
 import { lackingOf } from '../../../base/rights.ts'
 import { isRefused } from '../../../machine/answers.ts'
@@ -97,9 +97,10 @@ async function take(schedules: Schedules, request: HttpRequest): Promise<HttpAns
     )
   if (reply.kind !== 'taken') return jsonAnswer(200, { run: null })
   // The worker may have lost its permission while it waited. The run goes back without using an attempt.
-  if (!request.sees('read', 'group', worker)) {
+  const denial = revokedAccess(request, { operation: 'read', type: 'group', name: worker })
+  if (denial !== null) {
     leave()
-    return notAllowed(request, { operation: 'read', type: 'group', name: worker })
+    return denial
   }
   const { run, target } = reply
   return jsonAnswer(200, {
