@@ -42,7 +42,7 @@ export class OwnerRig {
     this.receiver = receiver
   }
 
-  static async start(brokerCount: number): Promise<OwnerRig> {
+  static async start(brokerCount: number, more: Readonly<Record<string, string>> = {}): Promise<OwnerRig> {
     const keys = [['SCRAM-SHA-256', await scramKeys('admin-secret')]] as const
     const settings = {
       listeners: 'SASL_PLAINTEXT://127.0.0.1:0',
@@ -55,6 +55,7 @@ export class OwnerRig {
       'audit.enable': 'false',
       'log.retention.check.interval.ms': '500',
       'egress.allowed.networks': '127.0.0.0/8',
+      ...more,
     }
     return new OwnerRig(
       await MemoryCluster.start(settings, brokerCount, SYSTEMS),

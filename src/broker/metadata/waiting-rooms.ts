@@ -27,7 +27,9 @@ export class WaitingRooms {
       return `delayed.target cannot be ${target}: only brokers can write to that internal topic`
     const way = [name]
     for (let next: string | null = target; next !== null; next = this.#targetOf(next)) {
-      way.push(next)
+      // The client may not be allowed to describe the topics after the target.
+      if (next === name || next === target) way.push(next)
+      else way[2] = '...'
       if (next === name)
         return `delayed.target would create a delivery loop between topics: ${way.join(' -> ')}`
     }

@@ -100,7 +100,7 @@ export class SchedulerMachine
         const dependent = this.#held.dependents.next(known.id, '')
         if (dependent !== undefined) {
           const detail = `cannot delete schedule ${known.id} because ${dependent} depends on it: delete or change ${dependent} first`
-          return answer(ticket, { kind: 'refused', problem: 'wrong-dependencies', detail })
+          return answer(ticket, { kind: 'refused', problem: 'wrong-dependencies', detail, dependent })
         }
         const reply = { kind: 'schedule', state: stateOf(known, now) } as const
         return { events: [{ kind: 'gone', id: known.id }], replies: [{ ticket, reply }] }

@@ -153,6 +153,12 @@ async function submit(
   if (isRefused(reply)) return refusedProblem(reply)
   if (reply.kind === 'schedule') return jsonAnswer(200, bodyOf(reply.state))
   if (reply.kind === 'triggered') return jsonAnswer(200, { run_id: reply.runId })
+  const dependent = reply.kind === 'refused' ? reply.dependent : undefined
+  if (dependent !== undefined && !request.sees('describe', 'schedule', dependent))
+    return problem(
+      'dependency-conflict',
+      `cannot delete schedule ${command.id} because a schedule that you may not describe depends on it: ask an administrator to delete or change that schedule`,
+    )
   return fault(reply, command.id)
 }
 

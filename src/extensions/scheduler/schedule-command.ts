@@ -74,6 +74,8 @@ export type SchedulerReply =
         | 'under-way'
         | 'wrong-dependencies'
       readonly detail: string
+      /** To `delete`: the dependent schedule that `detail` names. The client may not be allowed to describe it. */
+      readonly dependent?: string
     }
   /** To `put` and `delete`: their condition does not hold. */
   | { readonly kind: 'changed'; readonly fault: string }

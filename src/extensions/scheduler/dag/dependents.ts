@@ -64,8 +64,7 @@ export function dependencyFault(
         way.pop()
         continue
       }
-      if (onWay.has(next))
-        return `dependency cycle: schedule ${next} would depend on itself through ${last.id}`
+      if (onWay.has(next)) return cycleFault([...onWay].slice([...onWay].indexOf(next)), own)
       if (seen.has(next)) continue
       const left = parentsOf(next)
       if (left === undefined) return `schedule ${last.id} depends on ${next}, which does not exist`
@@ -76,4 +75,10 @@ export function dependencyFault(
     }
   }
   return null
+}
+
+/** Names only a changed schedule and its direct dependency, because the client may not be allowed to describe the others. */
+function cycleFault(cycle: readonly string[], changed: ReadonlyMap<string, Dependent>): string {
+  const at = cycle.findIndex((id) => changed.has(id))
+  return `dependency cycle: schedule ${cycle[at]} would depend on itself through ${cycle[at + 1] ?? cycle[0]}`
 }

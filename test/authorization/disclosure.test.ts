@@ -1,0 +1,79 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { ZERO_UUID } from '../../src/base/uuid.ts'
+import { defaultFetchRequest, defaultFetchRequestTopicPartition } from '../../src/protocol/generated/index.ts'
+import { createTopics } from '../support/data-requests.ts'
+import { loggedIn } from './logged-in.ts'
+import { OwnerRig } from './owner-rig.ts'
+
+const TOPIC = 2
+const SESSION_MS = 60_000
+const DAY_MS = 86_400_000
+
+let rig: OwnerRig
+beforeAll(async () => {
+  rig = await OwnerRig.start(1, { 'connections.max.reauth.ms': String(SESSION_MS) })
+  await rig.createTopics('feed', 'quiet', 'eve-out')
+  await rig.addUser('eve', 'all topic eve*', 'all schedule eve*')
+})
+afterAll(() => rig.stop())
+
+/** Starts a fetch that waits for a day. `result` resolves to the bytes of records, or to 'closed'. */
+async function parkedFetch(user: string, topic: string) {
+  await rig.addUser(user, `read topic ${topic}`)
+  const client = await rig.cluster.done(loggedIn(rig.cluster.members[0]!.broker.port, user))
+  const partitions = [{ ...defaultFetchRequestTopicPartition(), fetchOffset: 0, partitionMaxBytes: 1_000 }]
+  const topics = [{ topic, topicId: ZERO_UUID, partitions }]
+  const result = client
+    .call('Fetch', 12, { ...defaultFetchRequest(), maxWaitMs: DAY_MS, minBytes: 1, topics })
+    .then(
+      ({ responses }) => responses[0]!.partitions[0]!.records?.length ?? 0,
+      () => 'closed',
+    )
+  // A round trip on another connection, after which the broker has read the fetch.
+  await rig.kafka('admin', async () => {})
+  return { result: result.finally(() => client.close()) }
+}
+
+it('a waiting fetch returns no records after its user was deleted', async () => {
+  const { result } = await parkedFetch('gone', 'feed')
+  await rig.deleteUser('gone')
+  await rig.produce('feed', 'private')
+  expect(await rig.cluster.done(result)).toBe('closed')
+})
+
+it('a waiting fetch ends when its session expires', async () => {
+  const { result } = await parkedFetch('late', 'quiet')
+  await rig.cluster.pass(SESSION_MS + 1_000)
+  await rig.produce('quiet', 'private')
+  expect(await rig.cluster.done(result)).toBe(0)
+})
+
+it('a dependency conflict names no schedule that the client may not describe', async () => {
+  const put = (user: string, id: string, parent?: string) =>
+    rig.http(user, 'PUT', `/v1/schedules/${id}`, {
+      pattern: '@manually',
+      target: { topic: 'eve-out' },
+      ...(parent && { depends_on: { all: [{ id: parent }] } }),
+    })
+  await put('eve', 'eve-a')
+  await put('admin', 'hidden', 'eve-a')
+  await put('admin', 'eve-b', 'hidden')
+  const deletion = await rig.http('eve', 'DELETE', '/v1/schedules/eve-a')
+  expect(deletion.status).toBe(409)
+  expect(deletion.body.detail).not.toContain('hidden')
+  expect((await rig.http('admin', 'DELETE', '/v1/schedules/eve-a')).body.detail).toContain('hidden')
+  expect((await put('eve', 'eve-a', 'eve-b')).body.detail).toBe(
+    'dependency cycle: schedule eve-a would depend on itself through eve-b',
+  )
+})
+
+it('a loop of delay topics names only the topic and its target', async () => {
+  await rig.kafka('admin', (client) => createTopics(client, ['hidden'], { 'delayed.target': 'eve-out' }))
+  await rig.kafka('admin', (client) => createTopics(client, ['eve-in'], { 'delayed.target': 'hidden' }))
+  const configs = [{ name: 'delayed.target', value: 'eve-in', configOperation: 0 }]
+  const resources = [{ resourceType: TOPIC, resourceName: 'eve-out', configs }]
+  const { responses } = await rig.kafka('eve', (client) =>
+    client.call('IncrementalAlterConfigs', 1, { resources, validateOnly: false }),
+  )
+  expect(responses[0]!.errorMessage).toMatch(/: eve-out -> eve-in -> \.\.\. -> eve-out$/)
+})
