@@ -21,7 +21,10 @@ afterEach(async () => {
 
 const { logger, lines } = keptLog('debug')
 
+const PLAIN = { method: 'GET', isPlain: true, handle: () => jsonAnswer(200, { ok: true }) } as const
 const ROUTES: readonly HttpRoute[] = [
+  { ...PLAIN, path: '/metrics', needs: { operation: 'describe', type: 'cluster' } },
+  { ...PLAIN, path: '/health', needs: 'nothing' },
   {
     method: 'POST',
     path: '/echo/:name',
@@ -190,6 +193,14 @@ describe('a route', () => {
       expect(await get(host)).toMatch(/^HTTP\/1.1 200 /)
     for (const host of ['evil.example', 'millrace.evil.example', 'evilsvc', '127.0.0.1.evil.example'])
       expect(await get(host)).toMatch(/^HTTP\/1.1 403 .*problem:host-not-allowed/s)
+  })
+
+  it('skips the host name check only for a public route', async () => {
+    const url = await open()
+    const get = (path: string) =>
+      exchange(url, `GET ${path} HTTP/1.1\r\nhost: evil.example\r\nconnection: close\r\n\r\n`)
+    expect(await get('/health')).toMatch(/^HTTP\/1.1 200 /)
+    expect(await get('/metrics')).toMatch(/^HTTP\/1.1 403 .*problem:host-not-allowed/s)
   })
 })
 

@@ -193,8 +193,9 @@ export class HttpListener {
     if (this.#isClosing) endConnection(response)
     const { headers, method, url = '/' } = request
     const route = method === 'GET' || method === 'HEAD' ? this.#plain.get(url.split('?', 1)[0]!) : undefined
-    const refusal = route === undefined ? this.#browserCheck.check(headers) : null
-    const login = refusal !== null || route?.needs === 'nothing' ? null : this.#entrance.admit(request)
+    const isPublic = route?.needs === 'nothing'
+    const refusal = isPublic ? null : this.#browserCheck.check(headers)
+    const login = refusal !== null || isPublic ? null : this.#entrance.admit(request)
     if (login === null) this.#serve(exchange, route, refusal)
     else void this.#logIn(exchange, login).then((failure) => this.#serve(exchange, route, failure))
   }
