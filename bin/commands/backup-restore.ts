@@ -48,7 +48,7 @@ async function backupRestore(
     })
     return { restored, head }
   }).finally(() => progress.end())
-  const { clusterId, topicCount, partitionCount, byteLength } = restored
+  const { clusterId, isSecured, topicCount, partitionCount, byteLength } = restored
   const takenAt = new Date(head.takenAtMs).toISOString()
   const told = toldBehind(head)
   if (told !== null) io.note(told)
@@ -70,9 +70,8 @@ async function backupRestore(
   io.note(
     `restored the backup from ${takenAt} as new cluster ${clusterId}: ${countText(topicCount, 'topic')}, ${formatBytes(byteLength)} in ${seconds.toFixed(1)} s`,
   )
-  io.note(
-    `start the broker with: millrace start --data ${path}${nodeId === 1 ? '' : ` --set node.id=${nodeId}`}`,
-  )
+  const flags = `${isSecured ? ' --config FILE' : ''}${nodeId === 1 ? '' : ` --set node.id=${nodeId}`}`
+  io.note(`start the broker with: millrace start --data ${path}${flags}`)
   io.note(
     'if the original broker used --config or --set, add them too: a backup does not contain the settings that enable TLS, authentication and ACLs',
   )

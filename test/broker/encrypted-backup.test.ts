@@ -95,3 +95,15 @@ it.each([
   expect(notes[0]).not.toContain('hunter2')
   expect(readdirSync(repository)).toEqual(['lock'])
 })
+
+it('a restore asks for the config file only if the backup has users or ACLs', async () => {
+  const startAdvice = async () => {
+    const repository = testDirectory()
+    await backup(`create ${repository} ${http}`)
+    const { notes } = await backup(`restore ${repository} --data ${testDirectory()}`)
+    return notes.find((note) => note.startsWith('start the broker'))
+  }
+  expect(await startAdvice()).not.toContain('--config')
+  expect(await sayTo(broker.port, `user add ann --password-file ${keys}/new`)).toMatchObject({ exitCode: 0 })
+  expect(await startAdvice()).toContain('--config FILE')
+})

@@ -61,6 +61,8 @@ interface RestoreSettings {
 /** The data directory that was made. */
 interface Restored {
   readonly clusterId: string
+  /** Whether the backup has users or ACLs. Only a broker that is started with its security settings enforces them. */
+  readonly isSecured: boolean
   readonly topicCount: number
   readonly partitionCount: number
   readonly byteLength: number
@@ -205,6 +207,7 @@ class Restore {
     await this.#writeMetadata(backup.partitions.find(({ topic }) => topic === METADATA_TOPIC)!)
     return {
       clusterId: this.#directory.clusterId,
+      isSecured: [...this.#state.access.keys()].some((entry) => /^(?:user|rules):/.test(entry)),
       topicCount: this.#state.topics.size,
       partitionCount: this.#logs.size,
       byteLength: this.#byteLength,
