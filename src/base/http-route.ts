@@ -24,6 +24,8 @@ export interface HttpRequest extends Caller {
   readonly fence?: Fence
   /** The user's quotas and share of the event loop. Absent for a plain route. */
   readonly traffic?: UserTraffic
+  /** Resolves when what a stream has produced is no longer buffered, or the client is gone. Absent for a plain route. */
+  readonly flushed?: () => Promise<void>
   /** Fires when the client is gone before it was answered. */
   readonly aborted: AbortSignal
 }

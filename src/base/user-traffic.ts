@@ -1,3 +1,5 @@
+import type { ByteAccount } from './byte-account.ts'
+
 /** The direction of record data, which selects `producer_byte_rate` or `consumer_byte_rate`. */
 export type Direction = 'produce' | 'consume'
 
@@ -16,6 +18,8 @@ export interface UserTraffic extends Omit<UserQuotas, 'chargeTime'> {
   nextSlice(bytes: number): Promise<void>
   /** The user's long polls and streams on this listener. */
   readonly waitingCount: number
+  /** The user's request memory on this listener. */
+  readonly memory: ByteAccount
 }
 
 /**

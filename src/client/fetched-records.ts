@@ -7,7 +7,7 @@ import {
   checkBatchCrc,
   checkBatchShape,
 } from '../protocol/record-batch.ts'
-import { DecompressionError, decodeRecords, MalformedRecordsError } from '../protocol/records.ts'
+import { DecompressionError, MalformedRecordsError, RecordCursor, readRecord } from '../protocol/records.ts'
 import { BadAnswerError } from './client-error.ts'
 import type { TopicPartition } from './position.ts'
 import type { ConsumedRecord } from './record.ts'
@@ -20,6 +20,8 @@ export interface FetchedBytes extends TopicPartition {
   readonly aborted: readonly AbortedTransaction[] | null
 }
 
+type Accepts = (record: RecordCursor) => boolean
+
 /** The records of a fetch, and the offset to go on with, which is beyond markers and gaps too. */
 interface DecodedFetch {
   readonly records: ConsumedRecord[]
@@ -30,8 +32,11 @@ interface DecodedFetch {
  * Reads fetched batches from `offset` on: checks each (CRC too), leaves out control batches and, with `aborted`, what
  * was given up. Throws BadAnswerError, naming the partition and the offset of the damaged batch. Batches of zstd need
  * `loadCompression()` to have resolved once: see usesZstd.
+ *
+ * With `accepts`, decoding stops before the first record for which it returns false, and the records are copied out of
+ * their batches.
  */
-export function decodeFetched(fetched: FetchedBytes, offset: number): DecodedFetch {
+export function decodeFetched(fetched: FetchedBytes, offset: number, accepts?: Accepts): DecodedFetch {
   const { bytes, topic, partition } = fetched
   const filter = new AbortedFilter(fetched.aborted)
   const records: ConsumedRecord[] = []
@@ -46,7 +51,10 @@ export function decodeFetched(fetched: FetchedBytes, offset: number): DecodedFet
     const wanted = readable(at, () => filter.wants(bytes, position))
     if (batchNextOffset(bytes, position) <= offset) continue
     nextOffset = batchNextOffset(bytes, position)
-    if (wanted) takeRecords(records, fetched, position, offset, at)
+    const rejected = wanted
+      ? readable(at, () => takeRecords(records, fetched, position, offset, accepts))
+      : null
+    if (rejected !== null) return { records, nextOffset: rejected }
   }
   return { records, nextOffset }
 }
@@ -60,18 +68,22 @@ export function usesZstd(bytes: Buffer): boolean {
   return false
 }
 
+/** Returns the offset of the record that was not accepted, or null if the whole batch was read. */
 function takeRecords(
   records: ConsumedRecord[],
   fetched: FetchedBytes,
   position: number,
   offset: number,
-  at: string,
-): void {
+  accepts: Accepts | undefined,
+): number | null {
   const { bytes, topic, partition } = fetched
   const leaderEpoch = batchLeaderEpoch(bytes, position)
-  for (const record of readable(at, () => decodeRecords(bytes, position))) {
-    if (record.offset < offset) continue
-    const { key, value, headers, timestamp } = record
+  const cursor = new RecordCursor(bytes, position)
+  while (cursor.next()) {
+    if (cursor.offset < offset) continue
+    if (accepts?.(cursor) === false) return cursor.offset
+    const record = readRecord(cursor)
+    const { key, value, headers, timestamp } = accepts === undefined ? record : copyOf(record)
     records.push({
       topic,
       partition,
@@ -83,6 +95,15 @@ function takeRecords(
       headers,
     })
   }
+  if (cursor.decompressionError !== null) throw cursor.decompressionError
+  if (cursor.fault !== null) throw new MalformedRecordsError(cursor.fault)
+  return null
+}
+
+function copyOf(record: ReturnType<typeof readRecord>): ReturnType<typeof readRecord> {
+  const copy = (bytes: Buffer | null) => bytes && Buffer.from(bytes)
+  const headers = record.headers.map(({ key, value }) => ({ key, value: copy(value) }))
+  return { ...record, key: copy(record.key), value: copy(record.value), headers }
 }
 
 /** The result of `read` on a batch; throws BadAnswerError where that can't be read. */

@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { batchOf, produce } from '../support/data-requests.ts'
 import { MemoryBroker } from '../support/memory-broker.ts'
 import { sayTo } from '../support/say.ts'
 
@@ -117,4 +118,20 @@ test('a chunked body is served, and counts as request memory while it arrives', 
   expect(String(await once(upload('d\r\n{"value":"x"}\r\n0\r\n\r\n'), 'data'))).toMatch(/^HTTP\/1.1 200 /)
   const unfinished = [1, 2, 3].map(() => upload(`fffff\r\n${' '.repeat(900_000)}`).resume())
   await Promise.race(unfinished.map((socket) => new Promise((resolve) => socket.once('close', resolve))))
+})
+
+test('the page of a stream counts as request memory until the client has read it', async () => {
+  const client = await broker.connect()
+  await broker.createTopic(client, 'large')
+  // As JSON, the record exceeds the kernel's socket buffers.
+  await produce(client, 'large', batchOf(['x'.repeat(8_000_000)], { compression: 'gzip' }))
+  const usedBytes = async () =>
+    Number(/^millrace_endpoint_request_memory_bytes\{listener="http"\} (\d+)/m.exec(await metrics())![1])
+  const socket = open(broker.broker.http!.port).pause()
+  socket.write(
+    `GET /v1/topics/large/records/watch?cursor=earliest HTTP/1.1\r\nhost: localhost\r\nauthorization: ${basic('ann')}\r\n\r\n`,
+  )
+  await expect.poll(usedBytes, { timeout: 10_000 }).toBeGreaterThan(8_000_000)
+  socket.resume()
+  await expect.poll(usedBytes, { timeout: 10_000 }).toBeLessThan(4 * MIB)
 })

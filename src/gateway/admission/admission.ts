@@ -51,7 +51,7 @@ export interface EndpointState {
   readonly name: 'http' | 'redis' | 'grpc'
   /** The number of authenticated connections. */
   readonly connectionCount: number
-  /** The users who have a connection. */
+  /** The users who have a connection or a request in progress. */
   readonly accounts: Iterable<SlotHolder>
   readonly unauthenticated: SlotHolder
   readonly memory: ByteAccount

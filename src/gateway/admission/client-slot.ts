@@ -12,6 +12,7 @@ interface SlotOwner {
   readonly unauthenticated: UserAccount
   logIn(slot: ClientSlot, user: string): string | null
   remove(slot: ClientSlot): void
+  forgetIfUnused(account: UserAccount): void
   rejected(limit: string, client: string, user: string | null): void
 }
 
@@ -26,6 +27,9 @@ export class ClientSlot implements Evictable {
   idleSince: () => number | null = BUSY
   isReleased = false
   #bytes = 0
+  #pinnedBytes = 0
+  /** Created by the first `unlessClosed`. */
+  #waiters: Set<(result: undefined) => void> | null = null
 
   constructor(endpoint: SlotOwner, host: string, account: UserAccount, close: () => void) {
     this.endpoint = endpoint
@@ -56,6 +60,33 @@ export class ClientSlot implements Evictable {
     return fits
   }
 
+  /** Keeps bytes that are already counted from being freed by `release`, because work goes on after a disconnect. */
+  pin(bytes: number): void {
+    this.#pinnedBytes += bytes
+    if (this.isReleased) this.account.memory.add(bytes)
+  }
+
+  /** Ends a `pin`. */
+  unpin(bytes: number): void {
+    this.pin(-bytes)
+    if (this.isReleased) this.endpoint.forgetIfUnused(this.account)
+  }
+
+  /**
+   * Resolves like `work`, or to undefined when the connection is closed. The caller's request is then no longer
+   * retained. Use it for a login, because a failed one takes up to 10 s.
+   */
+  unlessClosed<Result>(work: Promise<Result>): Promise<Result | undefined> {
+    this.#waiters ??= new Set()
+    const result = interruptible(work, this.#waiters)
+    if (this.isReleased) this.#interrupt()
+    return result
+  }
+
+  #interrupt(): void {
+    for (const resolve of this.#waiters ?? []) resolve(undefined)
+  }
+
   /** Counts and logs a request or connection that was rejected because of this limit. */
   rejected(limit: string): void {
     this.endpoint.rejected(limit, this.host, this.account.user)
@@ -74,13 +105,34 @@ export class ClientSlot implements Evictable {
     this.account = account
   }
 
-  /** Frees everything that the connection holds. Call it when the connection is closed. Idempotent. */
+  /** Frees everything that is not pinned. Call it when the connection is closed. Idempotent. */
   release(): void {
     if (this.isReleased) return
-    this.add(-this.#bytes)
+    this.add(this.#pinnedBytes - this.#bytes)
     this.isReleased = true
+    this.#interrupt()
     this.endpoint.remove(this)
   }
 }
 
 const BUSY = (): null => null
+
+/** Not a method, so that `work` does not retain the slot and its socket. */
+function interruptible<Result>(
+  work: Promise<Result>,
+  waiters: Set<(result: undefined) => void>,
+): Promise<Result | undefined> {
+  return new Promise((resolve, reject) => {
+    waiters.add(resolve)
+    work.then(
+      (result) => {
+        waiters.delete(resolve)
+        resolve(result)
+      },
+      (error: unknown) => {
+        waiters.delete(resolve)
+        reject(error)
+      },
+    )
+  })
+}

@@ -84,11 +84,13 @@ export class Endpoint implements EndpointState {
       this.rejected(limit, slot.host, user)
       return limit
     }
+    const former = slot.account
     this.#leaveAccount(slot)
     const account = this.#accounts.get(user) ?? new UserAccount(this, user)
     this.#accounts.set(user, account)
     account.slots.add(slot)
     slot.moveTo(account)
+    this.forgetIfUnused(former)
     this.connectionCount++
     return null
   }
@@ -96,7 +98,15 @@ export class Endpoint implements EndpointState {
   /** Called by `ClientSlot.release`. */
   remove(slot: ClientSlot): void {
     this.#leaveAccount(slot)
+    this.forgetIfUnused(slot.account)
     this.#descriptors?.release('other')
+  }
+
+  /** An account outlives its connections while their requests are in progress, so a reconnect does not reset its limits. */
+  forgetIfUnused(account: UserAccount): void {
+    const { user, slots, memory, waitingCount } = account
+    const isUnused = slots.size === 0 && memory.usedBytes === 0 && waitingCount === 0
+    if (isUnused && user !== null && this.#accounts.get(user) === account) this.#accounts.delete(user)
   }
 
   /** Counts and logs a rejected request or a closed connection. */
@@ -114,10 +124,7 @@ export class Endpoint implements EndpointState {
     const { user, slots } = slot.account
     slots.delete(slot)
     if (user === null) this.admission.leavePool(slot)
-    else {
-      this.connectionCount--
-      if (slots.size === 0) this.#accounts.delete(user)
-    }
+    else this.connectionCount--
   }
 
   #takeDescriptor(): boolean {

@@ -1,4 +1,4 @@
-import type { Positions } from './record-reader.ts'
+import type { Positions } from './record-page.ts'
 
 const CURSOR = /^\d{1,15}(?:\.\d{1,15})*$/
 

@@ -6,6 +6,7 @@ import { certificatePrincipal } from '../../base/encryption.ts'
 import type { HttpAnswer } from '../../base/http-route.ts'
 import { plainHost } from '../../base/plain-host.ts'
 import type { Entry } from '../../base/rights.ts'
+import type { ClientSlot } from '../admission/client-slot.ts'
 import { problemAnswer } from './problem.ts'
 
 /** Where both are known, browsers take the first. */
@@ -30,15 +31,17 @@ export class Entrance {
   }
 
   /** Looks who sends a request, before anything is read of its body. null: it may be served; else its answer. */
-  admit(request: IncomingMessage): null | Promise<HttpAnswer | null> {
+  admit(request: IncomingMessage, slot: ClientSlot): null | Promise<HttpAnswer | null> {
     const { authenticator } = this.entry
     if (authenticator === null) return null
     const clientHost = plainHost(request.socket.remoteAddress)
-    return userOf(request.headers.authorization, authenticator, clientHost).then((user) => {
-      if (typeof user === 'string') return user === 'missing' ? refused(WHO) : wrongLogin()
-      this.#principals.set(request, user)
-      return null
-    })
+    return slot
+      .unlessClosed(userOf(request.headers.authorization, authenticator, clientHost))
+      .then((user) => {
+        if (typeof user !== 'object') return user === 'missing' ? refused(WHO) : wrongLogin()
+        this.#principals.set(request, user)
+        return null
+      })
   }
 
   /** The sender of a request that was admitted. */

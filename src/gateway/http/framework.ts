@@ -11,11 +11,13 @@ import type { HttpAnswer, HttpRoute } from '../../base/http-route.ts'
 import type { Logger } from '../../base/logger.ts'
 import { plainHost } from '../../base/plain-host.ts'
 import { rightsOf, sightOf } from '../../base/rights.ts'
+import { MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { UNIT_BYTES } from '../admission/fair-queue.ts'
 import type { Entrance } from './entrance.ts'
 import { fenceOf } from './fence.ts'
 import type { HttpExchange } from './http-connection.ts'
 import { idempotencyOf } from './idempotency.ts'
+import { parsedBytesOf } from './json-bytes.ts'
 import { httpProblem, limitReached, type ProblemName, problemAnswer } from './problem.ts'
 import { failed, serve } from './serving.ts'
 import { schemaOf, shapeFault, typed } from './shape.ts'
@@ -84,10 +86,7 @@ export async function openFramework(options: FrameworkOptions): Promise<Framewor
         if (route.body !== undefined && request.body === undefined)
           throw httpProblem('bad-request', 'this operation requires a JSON request body')
       },
-      handler: (request, reply) => {
-        const refusal = isWaiting(route, request.body) ? startWaiting(exchangeOf(request)) : null
-        return refusal === null ? answer(route, request, reply, options) : send(reply, refusal)
-      },
+      handler: (request, reply) => handle(route, request, reply, options),
     })
   // Before a body is looked at, which may be of any kind then.
   app.addHook('onRequest', async (request, reply) => {
@@ -132,11 +131,31 @@ function parseJsonInSlices(app: FastifyInstance): void {
   const parse = app.getDefaultJsonParser('error', 'error')
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('application/json', { parseAs: 'string' }, (request, body: string, done) => {
-    const { connection, bodyBytes } = exchangeOf(request)
-    const { queue } = connection.slot.account
-    if (queue.isRunning && bodyBytes > 0) void parse(request, body, done)
-    else queue.submit(1 + body.length / UNIT_BYTES, () => void parse(request, body, done))
+    const exchange = exchangeOf(request)
+    const { connection, bodyBytes, heldBytes } = exchange
+    const { slot } = connection
+    const { queue } = slot.account
+    slot.pin(heldBytes)
+    const run = (): void => {
+      slot.unpin(heldBytes)
+      // Earlier bodies may have grown beyond their reservation.
+      const { memory } = slot.account
+      if (memory.usedBytes > memory.capacityBytes) {
+        slot.rejected(MEMORY_LIMIT_NAME)
+        done(new ProblemError(outOfMemory()))
+      } else
+        void parse(request, body, (error, value: unknown) => {
+          connection.hold(exchange, parsedBytesOf(value))
+          done(error, value)
+        })
+    }
+    if (queue.isRunning && bodyBytes > 0) run()
+    else queue.submit(1 + body.length / UNIT_BYTES, run)
   })
+}
+
+function outOfMemory(): HttpAnswer {
+  return limitReached('too many requests are in progress', MEMORY_LIMIT_NAME)
 }
 
 function isEmpty(headers: IncomingHttpHeaders): boolean {
@@ -170,26 +189,65 @@ function isWaiting({ waits }: HttpRoute, body: unknown): boolean {
   return typeof waits === 'function' ? waits(body) : waits === true
 }
 
-/** Counts a long poll or stream until its response ends. Returns the error response if there are too many. */
-function startWaiting({ connection: { slot }, response }: HttpExchange): HttpAnswer | null {
-  const { waiting } = slot.account
-  if (!waiting.fits(1)) {
+/**
+ * Runs a route. The request stays counted until the route or its stream has ended, even if the client disconnects:
+ * otherwise a client could pile up work by reconnecting.
+ */
+async function handle(
+  route: HttpRoute,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  options: FrameworkOptions,
+): Promise<FastifyReply> {
+  const exchange = exchangeOf(request)
+  const { connection, response, heldBytes } = exchange
+  const { slot } = connection
+  const { account } = slot
+  const { waiting } = account
+  const waitingCount = isWaiting(route, request.body) ? 1 : 0
+  if (waitingCount > 0 && !waiting.fits(1)) {
     const limit = `http.max.waiting.requests${waiting.hasRoom(1) ? '' : '.per.user'}`
     slot.rejected(limit)
-    return limitReached('too many long polls and streams are open', limit, 'too-many-waiting')
+    return send(reply, limitReached('too many long polls and streams are open', limit, 'too-many-waiting'))
   }
-  if (response.destroyed) return null
-  waiting.add(1)
-  response.once('close', () => waiting.add(-1))
-  return null
+  waiting.add(waitingCount)
+  slot.pin(heldBytes)
+  const end = (): void => {
+    waiting.add(-waitingCount)
+    slot.unpin(heldBytes)
+    if (account !== slot.account) slot.endpoint.forgetIfUnused(account)
+  }
+  let body: HttpAnswer['body'] = ''
+  try {
+    const result = await answer(route, request, reply, options)
+    body = result.body
+    const bytes = typeof body === 'string' ? body.length : 0
+    const fits = bytes <= SMALL_RESPONSE_BYTES || connection.holdResponse(exchange, bytes)
+    void send(reply, fits ? result : outOfMemory())
+  } finally {
+    if (typeof body === 'object' && 'pipe' in body && !body.closed) endWith(body, response, end)
+    else end()
+  }
+  return reply
 }
 
-async function answer(
+/** A stream closes when its source has stopped, which can be later than the response. */
+function endWith(
+  body: Exclude<HttpAnswer['body'], string | Buffer>,
+  response: ServerResponse,
+  end: () => void,
+): void {
+  body.once('close', end)
+  if (response.destroyed) body.destroy()
+  else response.once('close', () => body.destroy())
+}
+
+function answer(
   route: HttpRoute,
   request: FastifyRequest,
   reply: FastifyReply,
   { entrance, logger }: FrameworkOptions,
-): Promise<FastifyReply> {
+): Promise<HttpAnswer> {
   let gone: AbortSignal | null = null
   const exchange = exchangeOf(request)
   const caller = {
@@ -208,6 +266,7 @@ async function answer(
     query: texts(request.query as object),
     body: request.body,
     traffic: exchange.connection.slot.account,
+    flushed: () => flushed(exchange),
     headers: request.headers as Record<string, string>,
     ...(idempotency === null ? {} : { idempotency }),
     ...(fence === null ? {} : { fence }),
@@ -217,10 +276,22 @@ async function answer(
       return gone
     },
   }
-  const result = await serve(route, asked, logger)
-  if (typeof result.body === 'string' && result.body.length > SMALL_RESPONSE_BYTES)
-    exchange.connection.hold(exchange, result.body.length)
-  return send(reply, result)
+  return serve(route, asked, logger)
+}
+
+async function flushed({ connection, response }: HttpExchange): Promise<void> {
+  for (;;) {
+    // By the next turn, the stream has passed on all that the response accepts.
+    await connection.slot.account.nextSlice(0)
+    if (response.destroyed || !response.writableNeedDrain) return
+    await new Promise<void>((resolve) => {
+      const done = (): void => {
+        response.off('drain', done).off('close', done)
+        resolve()
+      }
+      response.on('drain', done).on('close', done)
+    })
+  }
 }
 
 /** Fires when the connection is closed, or has been. */

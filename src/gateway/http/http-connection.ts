@@ -9,6 +9,8 @@ const UNANSWERED_MAX = 100
 const REQUEST_BYTES = 2_048
 /** The part of a body that Node reads before the request is served: the high-water mark of the stream. */
 const UNREAD_BODY_BYTES = 16 * 1024
+/** The response to a change is sent until the user holds this multiple of its memory limit. */
+const CHANGE_OVERDRAFT = 2
 /** llhttp stops parsing the current chunk when a callback returns this. */
 const STOP_PARSING = 2
 
@@ -97,6 +99,20 @@ export class HttpConnection {
     if (exchange.response.destroyed) return
     exchange.heldBytes += bytes
     this.slot.add(bytes)
+  }
+
+  /**
+   * Counts a large response. Returns false if the user's memory was already full: many small requests can be in progress
+   * before their first response is counted. The connection is then closed if the response cannot be replaced by an error.
+   */
+  holdResponse(exchange: HttpExchange, bytes: number): boolean {
+    const isRead = exchange.request.method === 'GET'
+    const { usedBytes, capacityBytes } = this.slot.account.memory
+    const fits = isRead ? this.slot.fits(1) : usedBytes < capacityBytes * CHANGE_OVERDRAFT
+    if (fits) this.hold(exchange, bytes)
+    else if (isRead) this.slot.rejected(MEMORY_LIMIT_NAME)
+    else this.#abort(MEMORY_LIMIT_NAME)
+    return fits
   }
 
   /** The current request has reached its route or was rejected. Queues the next one. */

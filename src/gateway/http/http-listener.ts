@@ -189,13 +189,13 @@ export class HttpListener {
   }
 
   readonly #start = (exchange: HttpExchange): void => {
-    const { request, response } = exchange
+    const { connection, request, response } = exchange
     if (this.#isClosing) endConnection(response)
     const { headers, method, url = '/' } = request
     const route = method === 'GET' || method === 'HEAD' ? this.#plain.get(url.split('?', 1)[0]!) : undefined
     const isPublic = route?.needs === 'nothing'
     const refusal = isPublic ? null : this.#browserCheck.check(headers)
-    const login = refusal !== null || isPublic ? null : this.#entrance.admit(request)
+    const login = refusal !== null || isPublic ? null : this.#entrance.admit(request, connection.slot)
     if (login === null) this.#serve(exchange, route, refusal)
     else void this.#logIn(exchange, login).then((failure) => this.#serve(exchange, route, failure))
   }

@@ -9,8 +9,9 @@ import type { OutgoingRecord, Receipt } from '../../client/record.ts'
 import { clientProblem } from './client-problem.ts'
 import { cursorOf, positionsOf } from './cursor.ts'
 import { httpProblem } from './problem.ts'
+import type { Page, Positions } from './record-page.ts'
 import { checkQuota, quotaBytesOf } from './record-quotas.ts'
-import type { Page, PageLimits, Positions } from './record-reader.ts'
+import type { PageLimits } from './record-reader.ts'
 import { type OwnBroker, TopicRecords } from './topic-records.ts'
 
 const MS_OF_SECOND = 1000
@@ -18,6 +19,8 @@ const MS_OF_SECOND = 1000
 const WATCH = { recordsMax: 100, waitMs: 15_000 }
 /** The unacknowledged records of one user. All users share one producer, and wait behind these bytes. */
 const WRITING_BYTES_MAX = 2 * 1024 * 1024
+/** A smaller page of a stream is not counted as request memory. */
+const SMALL_PAGE_BYTES = 16 * 1024
 
 /** The handlers of the routes for records: they translate between HTTP and a client of Kafka. */
 export class RecordHandlers {
@@ -43,7 +46,7 @@ export class RecordHandlers {
       if (writing.take(bytes, () => resolve(traffic.nextSlice(bytes)))) resolve()
     })
     try {
-      // The memory of a closed connection is no longer counted, so its records must not pile up here.
+      // Records of a closed connection must not delay those of the user's other connections.
       if (writing.waitingCount > 0 && request.aborted.aborted)
         throw httpProblem('bad-request', 'the client disconnected')
       return await this.#write(request, outgoing)
@@ -118,19 +121,45 @@ export class RecordHandlers {
     while (!aborted.aborted && !this.records.isDraining) {
       const throttle = traffic.throttle('consume')
       if (throttle !== null) {
-        const delayMs = Math.min(throttle.delayMs, MS_OF_SECOND)
-        await new Promise<void>((resolve) => this.#environment.setTimer(delayMs, resolve))
+        await this.#pause(Math.min(throttle.delayMs, MS_OF_SECOND))
         yield null
         continue
       }
-      const page = await this.records.read(topic, positions, { ...WATCH, aborted, traffic })
+      if (yield* this.#eventsOfPage(topic, positions, request)) continue
+      await this.#pause(MS_OF_SECOND)
+      yield null
+    }
+  }
+
+  /** Sends the next page and advances `positions`. Returns false if the page was dropped because the user's memory is full. */
+  async *#eventsOfPage(
+    topic: string,
+    positions: Map<number, number>,
+    request: HttpRequest,
+  ): AsyncGenerator<HttpEvent | null, boolean> {
+    const traffic = request.traffic!
+    const { memory } = traffic
+    const page = await this.records.read(topic, positions, { ...WATCH, aborted: request.aborted, traffic })
+    const bytes = page.jsonBytes > SMALL_PAGE_BYTES ? page.jsonBytes : 0
+    // Streams leave half of the memory to the user's other requests.
+    if (bytes > 0 && (memory.usedBytes > memory.capacityBytes / 2 || !memory.fits(1))) return false
+    memory.add(bytes)
+    try {
       for (const record of page.records) {
         positions.set(record.partition, record.offset + 1)
         yield { id: cursorOf(positions), data: jsonRecord(record, false) }
       }
       for (const [partition, offset] of page.next) positions.set(partition, offset)
       if (page.records.length === 0) yield null
+      if (bytes > 0) await request.flushed!()
+      return true
+    } finally {
+      memory.add(-bytes)
     }
+  }
+
+  #pause(delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.#environment.setTimer(delayMs, resolve))
   }
 
   /** The positions that a cursor says. Partitions that have come since are read from their beginning. */

@@ -8,20 +8,9 @@ import {
   fetchRequest,
   fetchVersionMax,
 } from '../../client/fetch-request.ts'
-import { decodeFetched, usesZstd } from '../../client/fetched-records.ts'
 import { partitionKey } from '../../client/position.ts'
-import type { ConsumedRecord } from '../../client/record.ts'
-import { loadCompression } from '../../protocol/compression.ts'
+import { PAGE_BYTES_MAX, type Page, type Positions, pageOf } from './record-page.ts'
 import { quotaBytesOf } from './record-quotas.ts'
-
-/** The offset to go on with in each partition that is read, by index. */
-export type Positions = ReadonlyMap<number, number>
-
-/** Records of a topic, and where the next ones begin. */
-export interface Page {
-  readonly records: readonly ConsumedRecord[]
-  readonly next: Positions
-}
 
 /** The limits of a page. */
 export interface PageLimits {
@@ -33,7 +22,6 @@ export interface PageLimits {
   readonly traffic: UserTraffic
 }
 
-const PAGE_BYTES_MAX = 1024 * 1024
 /** The bytes that all concurrent reads of one user fetch. Each read still gets at least one batch. */
 const USER_BYTES_MAX = 4 * PAGE_BYTES_MAX
 /** Starting a read may open a connection, which costs about as much as decoding this many bytes. */
@@ -148,32 +136,4 @@ function outcomeOf(entry: FetchEntry, outcomes: ReadonlyMap<string, FetchOutcome
   if (outcome.errorCode !== 0)
     throw new KafkaError(outcome.errorCode, `read ${topic} [${partition}] at offset ${offset}`)
   return outcome.bytes.length === 0 ? [] : [outcome]
-}
-
-/** A page of what was fetched. Each partition has its share of it, beginning with another one from page to page. */
-async function pageOf(
-  fetched: readonly FetchOutcome[],
-  positions: Positions,
-  recordsMax: number,
-): Promise<Page> {
-  const next = new Map(positions)
-  const records: ConsumedRecord[] = []
-  const share = Math.max(1, Math.floor(recordsMax / Math.max(1, fetched.length)))
-  const first = [...positions.values()].reduce((sum, offset) => sum + offset, 0) % Math.max(1, fetched.length)
-  let leftBytes = PAGE_BYTES_MAX
-  for (const outcome of [...fetched.slice(first), ...fetched.slice(0, first)]) {
-    const countMax = Math.min(share, recordsMax - records.length)
-    if (countMax === 0 || leftBytes <= 0) break
-    if (usesZstd(outcome.bytes)) await loadCompression()
-    const decoded = decodeFetched(outcome, positions.get(outcome.partition)!)
-    // A batch of some kilobytes may unpack to many megabytes.
-    const end = decoded.records.findIndex((record, index) => {
-      if (index === countMax || leftBytes <= 0) return true
-      leftBytes -= (record.key?.length ?? 0) + (record.value?.length ?? 0)
-      return false
-    })
-    records.push(...(end < 0 ? decoded.records : decoded.records.slice(0, end)))
-    next.set(outcome.partition, end < 0 ? decoded.nextOffset : decoded.records[end]!.offset)
-  }
-  return { records, next }
 }

@@ -12,7 +12,8 @@ import { Producer } from '../../client/producer.ts'
 import type { OutgoingRecord, Receipt } from '../../client/record.ts'
 import type { RetryPolicy } from '../../client/retry.ts'
 import { requestTopic } from '../../client/topic-admin.ts'
-import { type Page, type PageLimits, type Positions, RecordReader } from './record-reader.ts'
+import type { Page, Positions } from './record-page.ts'
+import { type PageLimits, RecordReader } from './record-reader.ts'
 
 /** The broker of this process, and where clients of the same machine reach it. */
 export interface OwnBroker extends Address {
@@ -112,7 +113,7 @@ export class TopicRecords {
       await this.#check(client, topic, positions.keys())
       return await client.reader.read(topic, positions, { ...limits, aborted })
     } catch (error) {
-      if (aborted.aborted) return { records: [], next: positions }
+      if (aborted.aborted) return { records: [], next: positions, jsonBytes: 0 }
       throw error
     }
   }

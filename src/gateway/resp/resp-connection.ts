@@ -1,7 +1,6 @@
 import type { Socket } from 'node:net'
 import type { Principal } from '../../base/access.ts'
 import { AssertionError } from '../../base/assert.ts'
-import type { ByteAccount } from '../../base/byte-account.ts'
 import { type DirectReader, readDirectly } from '../../base/direct-read.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { LogThrottle } from '../../base/log-throttle.ts'
@@ -11,6 +10,7 @@ import { type RespValue, respError } from '../../base/resp-command.ts'
 import type { Entry } from '../../base/rights.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { UNIT_BYTES } from '../admission/fair-queue.ts'
+import type { UserAccount } from '../admission/user-account.ts'
 import { type CommandReader, FAULT, MORE } from './command-reader.ts'
 import { type Protocol, replyOf } from './reply.ts'
 import { RespLogin } from './resp-login.ts'
@@ -58,7 +58,7 @@ interface Asked {
   readonly protocol: Protocol | null
   reply: string | null
   /** The account in which it is counted until it has a reply. */
-  readonly waiting?: ByteAccount
+  readonly account?: UserAccount
 }
 
 /**
@@ -254,10 +254,10 @@ export class RespConnection implements RespClient, DirectReader {
       this.#answer(reply)
       return
     }
-    const { waiting } = this.#slot.account
-    const asked: Asked = { protocol: this.login.isUnderWay ? null : this.protocol, reply: null, waiting }
+    const { account } = this.#slot
+    const asked: Asked = { protocol: this.login.isUnderWay ? null : this.protocol, reply: null, account }
     this.#asked.push(asked)
-    waiting.add(1)
+    account.waiting.add(1)
     reply.then(
       (value) => this.#contained(() => this.#answered(asked, value)),
       (error: unknown) => this.#contained(() => this.#answered(asked, this.#failed(error))),
@@ -298,7 +298,9 @@ export class RespConnection implements RespClient, DirectReader {
   }
 
   #answered(asked: Asked, value: RespValue): void {
-    asked.waiting?.add(-1)
+    const account = asked.account!
+    account.waiting.add(-1)
+    if (account.slots.size === 0) this.#slot.endpoint.forgetIfUnused(account)
     if (this.#isClosed) return
     asked.reply = replyOf(value, asked.protocol ?? this.protocol)
     this.#heldBytes += asked.reply.length

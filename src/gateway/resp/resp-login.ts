@@ -70,10 +70,11 @@ export class RespLogin implements Caller {
     if (authenticator === null) return NO_PASSWORD
     this.isUnderWay = true
     try {
-      const principal =
+      const login =
         name === null
-          ? await authenticator.byToken(secret, this.clientHost)
-          : await authenticator.byPassword(name, secret, this.clientHost)
+          ? authenticator.byToken(secret, this.clientHost)
+          : authenticator.byPassword(name, secret, this.clientHost)
+      const principal = (await this.#slot.unlessClosed(login)) ?? null
       this.hasFailed = principal === null
       if (principal === null) return WRONG
       const limit = this.#slot.endpoint.logIn(this.#slot, principal.name)

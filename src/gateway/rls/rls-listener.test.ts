@@ -3,9 +3,11 @@ import { afterEach, expect, it } from 'vitest'
 import { entryOf } from '../../../test/support/known-users.ts'
 import { manual } from '../../../test/support/turns.ts'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
-import { ManualEnvironment } from '../../base/environment.ts'
+import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { type Entry, OPEN_ENTRY, type Right } from '../../base/rights.ts'
+import { Admission } from '../admission/admission.ts'
+import type { UserAccount } from '../admission/user-account.ts'
 import { RlsListener } from './rls-listener.ts'
 
 const closings: (() => unknown)[] = []
@@ -24,7 +26,8 @@ async function listening(
     { operation: 'write', type: 'limit', name: String(request) },
   ]
   const methods = [{ path: '/test.Service/Method', needs, handle }]
-  const around = { environment, logger: silentLogger, descriptors, entry }
+  const admission = new Admission(systemEnvironment)
+  const around = { admission, environment, logger: silentLogger, descriptors, entry }
   const listener = await RlsListener.open({ host: '127.0.0.1', port: 0, methods, ...around })
   closings.push(() => listener.close(0))
   const client = () => {
@@ -42,7 +45,7 @@ async function listening(
         )
       })
   }
-  return { listener, environment, client }
+  return { listener, environment, client, admission }
 }
 
 it('a call that fails is answered, and the next one is served', async () => {
@@ -101,4 +104,19 @@ it('where users say who they are, each asks about what it may', async () => {
     code: status.PERMISSION_DENIED,
     details: "ann does not have the 'write' permission on limit shop",
   })
+})
+
+it('a busy client can log in while other clients hold all memory for unauthenticated connections', async () => {
+  const known = entryOf(new Set(['ann write limit edge']))
+  const login = manual<void>()
+  const byToken = (token: string) => login.promise.then(() => known.authenticator!.byToken(token, ''))
+  const entry = { ...known, authenticator: { ...known.authenticator!, byToken } }
+  const { client, admission } = await listening(async () => Buffer.from('ok'), undefined, entry)
+  const { memory } = admission.endpoints[0]!.unauthenticated as UserAccount
+  memory.add(memory.capacityBytes)
+  const ask = client()
+  const answers = [1, 2, 3].map(() => ask(Buffer.from('edge'), 'Bearer token-ann'))
+  await Promise.race(answers)
+  login.resolve()
+  expect(await Promise.all(answers)).toContainEqual(Buffer.from('ok'))
 })

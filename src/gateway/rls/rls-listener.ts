@@ -38,6 +38,7 @@ interface Connection {
   readonly slot: ClientSlot
   /** The user that the client's certificate names. */
   readonly certified: Principal | undefined
+  isOverloaded?: true
 }
 
 /** Each worker thread of an Envoy has a connection of its own. */
@@ -50,6 +51,8 @@ const CALLS_MAX = 1_000
 const REQUEST_BYTES_MAX = 1024 * 1024
 /** The time after which a silent client is asked whether it is still there. */
 const KEEPALIVE_MS = 60_000
+/** The time that a connection gets to log in after its calls have exceeded the memory for unauthenticated clients. */
+const LOGIN_GRACE_MS = 1_000
 const WHO =
   'authentication required: set the authorization metadata to Basic credentials, or to Bearer with a JWT or API key'
 
@@ -159,7 +162,8 @@ export class RlsListener {
 
   /** Counts the memory of a call until its message has arrived, from when on `#answer` counts it. */
   #metered(call: ServerInterceptingCallInterface): ServerInterceptingCall {
-    const slot = this.#connections.get(call.getPeer())?.slot
+    const connection = this.#connections.get(call.getPeer())
+    const slot = connection?.slot
     let heldBytes = 0
     const release = (): void => {
       slot?.add(-heldBytes)
@@ -175,8 +179,7 @@ export class RlsListener {
       start: (begin) =>
         begin({
           onReceiveMetadata: (metadata, next) => {
-            // HTTP/2 cannot delay new streams, and rejecting them one by one would take time from other users.
-            if (!hold(CALL_BYTES)) return this.#options.environment.afterTurn(() => slot?.close())
+            if (!hold(CALL_BYTES)) return connection && this.#overloaded(connection)
             // The size of a message that arrives slowly is not known, so the maximum is counted for it.
             slot!.account.queue.submit(1, () => heldBytes > 0 && hold(REQUEST_BYTES_MAX))
             next(metadata)
@@ -188,6 +191,20 @@ export class RlsListener {
           onCancel: release,
         }),
     })
+  }
+
+  /**
+   * Closes a connection, because HTTP/2 cannot delay new streams, and rejecting them one by one would take time from other
+   * users. A new connection can first finish its login: other clients may have used the memory for unauthenticated ones.
+   */
+  #overloaded(connection: Connection): void {
+    const { slot } = connection
+    const { environment } = this.#options
+    if (slot.account.user !== null) environment.afterTurn(() => slot.close())
+    else if (connection.isOverloaded !== true) {
+      connection.isOverloaded = true
+      environment.setTimer(LOGIN_GRACE_MS, () => slot.account.user === null && slot.close())
+    }
   }
 
   #handlerOf(method: GrpcMethod): handleUnaryCall<Buffer, Buffer> {
@@ -236,7 +253,10 @@ export class RlsListener {
         return exhausted(limit)
       }
       if (slot.account !== account) await slot.account.nextSlice(workBytes)
-      return await this.#invoke(method, call, { principal, clientHost: slot.host })
+      slot.pin(bytes)
+      return await this.#invoke(method, call, { principal, clientHost: slot.host }).finally(() =>
+        slot.unpin(bytes),
+      )
     } finally {
       slot.add(-bytes)
     }
@@ -263,7 +283,7 @@ export class RlsListener {
     const { authenticator } = this.#options.entry
     if (authenticator === null) return known ?? ANONYMOUS
     const [header] = call.metadata.get('authorization')
-    const user = await userOf(header?.toString(), authenticator, slot.host)
+    const user = await slot.unlessClosed(userOf(header?.toString(), authenticator, slot.host))
     if (typeof user === 'object') return user
     return user === 'missing' ? (known ?? null) : null
   }

@@ -47,8 +47,7 @@ export class ShownUsers implements Authenticator {
     }
   }
 
-  async #refuse(clientHost: string, user: string | null): Promise<null> {
-    await this.#proofs.refused(clientHost, user)
-    return null
+  #refuse(clientHost: string, user: string | null): Promise<null> {
+    return this.#proofs.refused(clientHost, user).then(() => null)
   }
 }

@@ -1,0 +1,150 @@
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { expect, it, onTestFinished } from 'vitest'
+import { manual, until } from '../../../test/support/turns.ts'
+import type { Principal } from '../../base/access.ts'
+import { systemEnvironment } from '../../base/environment.ts'
+import { eventsAnswer } from '../../base/http-events.ts'
+import { type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
+import { silentLogger } from '../../base/logger.ts'
+import { type Entry, OPEN_ENTRY } from '../../base/rights.ts'
+import { Admission } from '../admission/admission.ts'
+import { HttpListener } from './http-listener.ts'
+import { HttpRoutes } from './http-routes.ts'
+
+const USER_BYTES = 1_000_000
+
+/** Opens a listener with one route. `send` sends a request to it on a new connection. */
+async function listening(route: Omit<HttpRoute, 'path' | 'needs'>, entry: Entry = OPEN_ENTRY) {
+  const routes = new HttpRoutes()
+  routes.add({ ...route, path: '/', needs: 'admission' })
+  const admission = new Admission(systemEnvironment, {
+    'endpoint.request.memory.max.bytes': 2 * USER_BYTES,
+    'http.max.waiting.requests.per.user': 1,
+  })
+  const listener = await HttpListener.open({
+    host: '127.0.0.1',
+    port: 0,
+    environment: systemEnvironment,
+    logger: silentLogger,
+    connectionsMax: 100,
+    bodyBytesMax: USER_BYTES,
+    headerTimeoutMs: 10_000,
+    isLoadedAtOnce: true,
+    routes,
+    admission,
+    entry,
+  })
+  onTestFinished(() => listener.close(0))
+  const send = (body = '', authorization = 'none') => {
+    const socket = connect(listener.port, '127.0.0.1').on('error', () => {})
+    const content = `content-type: application/json\r\ncontent-length: ${body.length}`
+    socket.write(
+      `${route.method} / HTTP/1.1\r\nhost: localhost\r\nauthorization: ${authorization}\r\n${content}\r\n\r\n${body}`,
+    )
+    const status = Promise.race([once(socket, 'data'), once(socket, 'close')]).then(
+      ([bytes]) => (Buffer.isBuffer(bytes) ? Number(bytes.toString('latin1', 9, 12)) : 'closed'),
+      () => 'closed',
+    )
+    return { socket, status }
+  }
+  return { send, endpoint: admission.endpoints[0]! }
+}
+
+it('a request stays counted after its client disconnects, until its route ends', async () => {
+  const finish = manual<void>()
+  let startedCount = 0
+  const { send, endpoint } = await listening({
+    method: 'POST',
+    handle: async () => {
+      if (startedCount++ === 0) await finish.promise
+      return jsonAnswer(200, {})
+    },
+  })
+  const body = JSON.stringify('x'.repeat(0.6 * USER_BYTES))
+  const { socket } = send(body)
+  await until(() => startedCount === 1)
+  socket.destroy()
+  await until(() => endpoint.connectionCount === 0)
+  const rejected = send(body)
+  expect(await rejected.status).toBe(503)
+  rejected.socket.destroy()
+  finish.resolve()
+  await until(() => [...endpoint.accounts].length === 0)
+  expect(endpoint.memory.usedBytes).toBe(0)
+})
+
+it('a stream stays counted after its client disconnects, until its source stops', async () => {
+  const finish = manual<null>()
+  async function* events() {
+    yield null
+    yield await finish.promise
+  }
+  const { send, endpoint } = await listening({
+    method: 'GET',
+    waits: true,
+    handle: () => eventsAnswer(events()),
+  })
+  const { socket, status } = send()
+  expect(await status).toBe(200)
+  socket.destroy()
+  await until(() => endpoint.connectionCount === 0)
+  expect(await send().status).toBe(503)
+  finish.resolve(null)
+  await until(() => endpoint.waiting.usedBytes === 0)
+  expect(await send().status).toBe(200)
+})
+
+it('a body counts with the size of its parsed objects', async () => {
+  let isStarted = false
+  const { send } = await listening({
+    method: 'POST',
+    handle: () => {
+      if (isStarted) return jsonAnswer(200, {})
+      isStarted = true
+      return new Promise(() => {})
+    },
+  })
+  send(JSON.stringify(Array.from({ length: 20_000 }, () => ({}))))
+  await until(() => isStarted)
+  expect(await send('{}').status).toBe(503)
+})
+
+it.each([
+  ['GET', [200, 503, 503]],
+  ['POST', [200, 200, 'closed']],
+] as const)('large responses to concurrent %s requests are limited', async (method, statuses) => {
+  const finishes: (() => void)[] = []
+  const answer = jsonAnswer(200, { text: 'x'.repeat(1.1 * USER_BYTES) })
+  const { send } = await listening({
+    method,
+    handle: () => new Promise((resolve) => finishes.push(() => resolve(answer))),
+  })
+  const sent = statuses.map(() => send(method === 'GET' ? '' : '{}').status)
+  await until(() => finishes.length === statuses.length)
+  for (const finish of finishes) finish()
+  expect((await Promise.all(sent)).toSorted()).toEqual(statuses)
+})
+
+it('a login that is delayed does not retain the requests of closed connections', async () => {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc') as () => void
+  const liveBytes = (): number => {
+    collect()
+    collect()
+    return process.memoryUsage().arrayBuffers
+  }
+  const logins: unknown[] = []
+  const delayed = () => new Promise<Principal | null>((resolve) => logins.push(resolve))
+  const entry = { ...OPEN_ENTRY, authenticator: { byToken: delayed, byPassword: delayed } }
+  const { send, endpoint } = await listening({ method: 'POST', handle: () => jsonAnswer(200, {}) }, entry)
+  const beforeBytes = liveBytes()
+  const sockets = Array.from({ length: 50 }, () => send('x'.repeat(15_000), 'Bearer wrong').socket)
+  await until(() => logins.length === sockets.length)
+  for (const socket of sockets) socket.destroy()
+  await until(() => endpoint.unauthenticated.slots.size === 0)
+  await new Promise((resolve) => setImmediate(resolve))
+  expect(liveBytes() - beforeBytes).toBeLessThan(200_000)
+})
