@@ -3,6 +3,7 @@ import { MemoryMachineLog } from '../../test/support/memory-machine-log.ts'
 import { promisesSettled } from '../../test/support/turns.ts'
 import { ManualEnvironment } from '../base/environment.ts'
 import { silentLogger } from '../base/logger.ts'
+import type { Owner } from '../base/owner.ts'
 import type { Uuid } from '../base/uuid.ts'
 import type { EventCodec } from '../machine/machine.ts'
 import { MomentService } from '../machine/moments/moment-service.ts'
@@ -15,6 +16,7 @@ import { SYSTEM_SIZES } from '../machine/system/system-sizes.ts'
 import { decodeRecords } from '../protocol/records.ts'
 import { delayedCodec } from './delayed/delayed-event.ts'
 import { DelayedMachine } from './delayed/machine.ts'
+import type { Definition } from './scheduler/definition.ts'
 import { SchedulerMachine } from './scheduler/machine.ts'
 
 const OUTBOX_BYTES = 200_000
@@ -26,7 +28,13 @@ const idOf = (topic: string) => topic.padEnd(16).slice(0, 16) as Uuid
 async function hosted<Command, Event, Reply, Query>(
   begin: BeginSystem<Command, Event, Reply, Query>,
   codec: EventCodec<Event>,
-  { deadPartitions = 1, lookupMs = 0, outboxBytesMax = OUTBOX_BYTES } = {},
+  {
+    deadPartitions = 1,
+    lookupMs = 0,
+    outboxBytesMax = OUTBOX_BYTES,
+    userPercent = 100,
+    batchBytesMax = 8_000_000,
+  } = {},
 ) {
   const environment = new ManualEnvironment()
   const keys = { dead: [] as string[], healthy: [] as string[] }
@@ -34,7 +42,7 @@ async function hosted<Command, Event, Reply, Query>(
   const config = {
     totalBytes: () => OUTBOX_BYTES * 2,
     fraction: () => 1,
-    userPercent: () => 100,
+    userPercent: () => userPercent,
     resourcePercent: () => 100,
   }
   const host = new SystemHost<Command, Event, Reply, Query>({
@@ -50,7 +58,7 @@ async function hosted<Command, Event, Reply, Query>(
     targets: {
       newProducerId: async () => 1,
       async deliver({ topicId }, batch) {
-        if (topicId === idOf('dead') && isDead) return { kind: 'unavailable' }
+        if (topicId.startsWith('dead') && isDead) return { kind: 'unavailable' }
         const topic = topicId.trim()
         if (topic === 'dead' || topic === 'healthy')
           for (const { key } of decodeRecords(batch)) keys[topic].push(String(key))
@@ -74,7 +82,7 @@ async function hosted<Command, Event, Reply, Query>(
     agendas: new MomentService({ environment, logger: silentLogger, blocks: null }),
     environment,
     logger: silentLogger,
-    batchBytesMax: 8_000_000,
+    batchBytesMax,
     sizes: { ...SYSTEM_SIZES, outboxBytesMax },
     budget: new MemoryBudget('test', 1, config, { outbox: 50 }),
   })
@@ -154,4 +162,52 @@ it('a dead topic with many partitions does not fill the outbox', async () => {
   recover()
   await pass(10)
   expect(keys.dead.toSorted()).toEqual(dead.toSorted())
+})
+
+/** Hosts a scheduler in which ann runs a schedule every second, and mallory has these schedules. */
+async function sharedScheduler(definitions: readonly Definition[]) {
+  const options = { userPercent: 50, outboxBytesMax: 4 * OUTBOX_BYTES, batchBytesMax: OUTBOX_BYTES }
+  const rig = await hosted((agenda) => new SchedulerMachine(agenda), packedEvents(), options)
+  const put = (name: string, definition: Definition, index: number) => {
+    const owner = { name } as Owner
+    const schedules = [{ id: `${name}${index}`, definition, owner, endMs: null }]
+    void rig.host.submit('', { kind: 'put', schedules })
+  }
+  put('ann', { pattern: '@every 1s', target: { topic: 'healthy' } }, 0)
+  for (const [index, definition] of definitions.entries()) put('mallory', definition, index)
+  return rig
+}
+
+it("one user's many dead targets do not stop the schedules of another", async () => {
+  const { keys, pass } = await sharedScheduler(
+    Array.from({ length: 100 }, (_, index) => ({
+      pattern: '@every 1s',
+      target: { topic: `dead${index}`, value: VALUE },
+    })),
+  )
+  await pass(10)
+  expect(keys.healthy.length).toBeGreaterThanOrEqual(9)
+})
+
+it('a burst of triggers does not fill the outbox before its target is found stalled', async () => {
+  const { host, keys, pass } = await sharedScheduler([
+    { pattern: '@manually', target: { topic: 'dead', value: VALUE } },
+  ])
+  for (let count = 0; count < 100; count++)
+    void host.submit('', { kind: 'trigger', id: 'mallory0' }, null, undefined, undefined, 'mallory')
+  await pass(10)
+  expect(keys.healthy.length).toBeGreaterThanOrEqual(9)
+  expect([...host.machines()][0]!.outbox.byteLength).toBeLessThan(OUTBOX_BYTES / 2)
+})
+
+it("one user's dead letters for an unavailable topic do not stop the schedules of another", async () => {
+  const failing: Definition = {
+    pattern: '@every 1s',
+    target: { worker: 'absent', value: VALUE },
+    deadline_ms: 500,
+    dead_letter: 'dead',
+  }
+  const { keys, pass } = await sharedScheduler(Array.from({ length: 100 }, () => failing))
+  await pass(10)
+  expect(keys.healthy.length).toBeGreaterThanOrEqual(9)
 })

@@ -140,9 +140,14 @@ export class MachineHost<
     return partition !== null && this.#leaderships.has(partition)
   }
 
-  /** Has a command decided by the machine that answers for `key`. */
-  submit(key: string, command: Command, caller: Caller<Command> | null = null): Promise<Reply | Refused> {
-    return this.submitTo(this.partitionOf(key), command, caller)
+  /** Has a command decided by the machine that answers for `key`. `client`: see `InternalTopic.askElsewhere`. */
+  submit(
+    key: string,
+    command: Command,
+    caller: Caller<Command> | null = null,
+    client?: string,
+  ): Promise<Reply | Refused> {
+    return this.submitTo(this.partitionOf(key), command, caller, client)
   }
 
   /** Has a command decided by the machine of a partition. */
@@ -150,27 +155,29 @@ export class MachineHost<
     partition: number | null,
     command: Command,
     caller: Caller<Command> | null = null,
+    client?: string,
   ): Promise<Reply | Refused> {
     const leadership = partition === null ? undefined : this.#leaderships.get(partition)
-    return leadership?.submit(command, caller) ?? this.#askElsewhere(partition, { command })
+    return leadership?.submit(command, caller) ?? this.#askElsewhere(partition, { command }, client)
   }
 
   /** Has a question answered by the machine that answers for `key`; see MachineRuntime.query. */
-  query(key: string, query: Query): Promise<Reply | Refused> {
-    return this.queryTo(this.partitionOf(key), query)
+  query(key: string, query: Query, client?: string): Promise<Reply | Refused> {
+    return this.queryTo(this.partitionOf(key), query, client)
   }
 
   /** Has a question answered by the machine of a partition. */
-  queryTo(partition: number | null, query: Query): Promise<Reply | Refused> {
+  queryTo(partition: number | null, query: Query, client?: string): Promise<Reply | Refused> {
     const leadership = partition === null ? undefined : this.#leaderships.get(partition)
-    return leadership?.query(query) ?? this.#askElsewhere(partition, { query })
+    return leadership?.query(query) ?? this.#askElsewhere(partition, { query }, client)
   }
 
   async #askElsewhere(
     partition: number | null,
     request: AskedElsewhere<Command, Query>,
+    client: string | undefined,
   ): Promise<Reply | Refused> {
-    const asked = partition === null ? null : this.#options.topic.askElsewhere?.(partition, request)
+    const asked = partition === null ? null : this.#options.topic.askElsewhere?.(partition, request, client)
     if (asked === null || asked === undefined) return { refused: 'not-leader' }
     return ((await asked) as Reply | Refused | undefined) ?? { refused: 'unavailable' }
   }

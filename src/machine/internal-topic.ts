@@ -17,6 +17,7 @@ export interface InternalTopic {
   /**
    * Has the machine of a partition asked that another broker leads, by whose host's `answer`. Resolves to undefined where it is not known
    * whether something came of it. null, or no such function: the partition is led here, or nobody is known to lead it.
+   * `client` names the queue of a request that is forwarded for a client. The queues share the connection fairly.
    */
-  askElsewhere?(partition: number, request: unknown): Promise<unknown> | null
+  askElsewhere?(partition: number, request: unknown, client?: string): Promise<unknown> | null
 }

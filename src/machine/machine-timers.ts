@@ -1,15 +1,20 @@
 import type { Environment, Timer } from '../base/environment.ts'
+import { RoundRobin } from '../base/round-robin.ts'
 import { END_OF_TURN, type TimerChange } from './machine.ts'
+
+const STEPS_TURN_MS = 2
 
 /** The timers that a machine has set, by key. */
 export class MachineTimers<Command> {
   readonly #environment: Environment
   readonly #fire: (key: string, command: Command) => void
   readonly #timers = new Map<string, Timer>()
+  readonly #steps: RoundRobin
 
   constructor(environment: Environment, fire: (key: string, command: Command) => void) {
     this.#environment = environment
     this.#fire = fire
+    this.#steps = new RoundRobin(environment, STEPS_TURN_MS)
   }
 
   set(change: TimerChange<Command>): void {
@@ -17,13 +22,14 @@ export class MachineTimers<Command> {
     this.#timers.get(key)?.cancel()
     this.#timers.delete(key)
     if (change.delayMs === null) return
-    const { command, delayMs } = change
+    const { command, delayMs, queue } = change
     let timer: Timer
-    const fire = () => {
+    const run = () => {
       if (this.#timers.get(key) !== timer) return
       this.#timers.delete(key)
       this.#fire(key, command)
     }
+    const fire = queue === undefined ? run : () => this.#steps.add(queue, run)
     timer = delayMs === END_OF_TURN ? { cancel: () => {} } : this.#environment.setTimer(delayMs, fire)
     this.#timers.set(key, timer)
     if (delayMs === END_OF_TURN) this.#environment.afterTurn(fire)
@@ -32,5 +38,6 @@ export class MachineTimers<Command> {
   close(): void {
     for (const timer of this.#timers.values()) timer.cancel()
     this.#timers.clear()
+    this.#steps.clear()
   }
 }

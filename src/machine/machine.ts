@@ -23,9 +23,12 @@ export interface Now {
 /** The delay of a timer that fires when all is decided that has come in this turn of the event loop. */
 export const END_OF_TURN = -1
 
-/** A change of a timer: `command` after `delayMs` (or at END_OF_TURN), in place of an earlier one of the same key. `null` takes the timer back. */
+/**
+ * A change of a timer: `command` after `delayMs` (or at END_OF_TURN), in place of an earlier one of the same key. `null` takes the timer back.
+ * Set `queue` if the command is the next step of a long request. All such steps share a few milliseconds per turn, and the queues take turns.
+ */
 export type TimerChange<Command> =
-  | { readonly key: string; readonly delayMs: number; readonly command: Command }
+  | { readonly key: string; readonly delayMs: number; readonly command: Command; readonly queue?: string }
   | { readonly key: string; readonly delayMs: null }
 
 /** The answer to the command that came with `ticket`, now or earlier. */

@@ -122,6 +122,7 @@ export class LedMachine {
     const { process } = this
     this.#worker = new WebhookWorker(this.machine.book, {
       saturatedTopics: () => this.saturatedTopics,
+      isOutboxFull: () => false,
       submit: (command) => this.#submit(process, command),
       ...this.#topics.seenBy(process),
       sender: this.#receivers.reachedBy(process, () => process !== this.process || this.#worker === null),
@@ -183,6 +184,7 @@ export class LedMachine {
       sourceOwner: () => undefined,
       isKept: () => false,
       isBlocked: () => false,
+      isOutboxFull: () => false,
       positionOf: () => null,
       positionsOf: () => null,
     }

@@ -123,6 +123,7 @@ async function served(machine: WebhookMachine): Promise<ReadonlyMap<string, Read
   })
   const worker = new WebhookWorker(machine.book, {
     saturatedTopics: () => new Set(),
+    isOutboxFull: () => false,
     submit: async (command) => {
       const { events, replies = [] } = machine.decide(command, 1, systemNow(environment.wallMs(), SOURCE))
       for (const event of events) machine.apply(event)

@@ -13,6 +13,7 @@ export function systemNow(wallMs = 0, target: PartitionId | null = null): System
     sourceOwner: () => undefined,
     isKept: () => false,
     isBlocked: () => false,
+    isOutboxFull: () => false,
     positionOf: () => null,
     positionsOf: () => null,
   }

@@ -71,8 +71,8 @@ export class CoordinatorPartitions implements InternalTopic {
     return this.#metadata.barrier.pass()
   }
 
-  askElsewhere(partition: number, request: unknown): Promise<unknown> | null {
-    return this.#calls?.askMachine(this.#topic, partition, request) ?? null
+  askElsewhere(partition: number, request: unknown, client?: string): Promise<unknown> | null {
+    return this.#calls?.askMachine(this.#topic, partition, request, client) ?? null
   }
 
   partitionCount(): number | null {

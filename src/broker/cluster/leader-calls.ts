@@ -46,11 +46,12 @@ export class LeaderCalls {
     index: number,
     body: unknown,
     topicId: Uuid | null = null,
+    client?: string,
   ): Promise<unknown> | null {
     const node = this.#registry.leaderNode(topic, index)
     if (node === null || node === this.#registry.nodeId) return null
     const request: SentRequest<unknown> = { topic, index, topicId, body }
-    return this.#peers.request(node, name, request, REQUEST_MS_MAX).catch((error: unknown) => {
+    return this.#peers.request(node, name, request, REQUEST_MS_MAX, client).catch((error: unknown) => {
       if (error instanceof PeerRequestError) return undefined
       throw error
     })
@@ -69,8 +70,8 @@ export class LeaderCalls {
   }
 
   /** Has the machine of a partition asked; see `ask`. */
-  askMachine(topic: string, index: number, request: unknown): Promise<unknown> | null {
-    return this.ask(MACHINE, topic, index, request)
+  askMachine(topic: string, index: number, request: unknown, client?: string): Promise<unknown> | null {
+    return this.ask(MACHINE, topic, index, request, null, client)
   }
 
   /** Answers others. The handler asks nobody else: whoever was taken for the leader in vain is asked once. */

@@ -160,10 +160,10 @@ export class PeerNetwork {
     this.#table.pairOf(node)?.pauseData(isPaused)
   }
 
-  /** Asks `node`, whose handler of that name answers (see RequestHandler). Rejects with a PeerRequestError. */
-  request(node: number, name: string, body: unknown, timeoutMs: number): Promise<unknown> {
+  /** Asks `node`, whose handler of that name answers (see RequestHandler). Rejects with a PeerRequestError. `client`: see `PeerRequests`. */
+  request(node: number, name: string, body: unknown, timeoutMs: number, client?: string): Promise<unknown> {
     const requests = this.#table.pairOf(node)?.requests ?? null
-    return requests === null ? Promise.reject(unreachable(name)) : requests.ask(name, body, timeoutMs)
+    return requests === null ? Promise.reject(unreachable(name)) : requests.ask(name, body, timeoutMs, client)
   }
 
   /** Asks a broker of which nothing but its address is known: to become a member of its cluster. See requestAsGuest. */

@@ -157,6 +157,7 @@ export class PeerPair {
     return {
       frame: (frame) => this.#take(channel, frame),
       relieved: () => {
+        if (channel === 'control') this.#requests?.relieved()
         if (!this.#hasRefused[channel] || connection.bufferedBytes > BUFFERED_BYTES_MAX[channel] / 2) return
         this.#hasRefused[channel] = false
         this.#owner.drained(this, channel)

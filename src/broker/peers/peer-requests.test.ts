@@ -157,6 +157,43 @@ describe('a request to another broker', () => {
     expect(later.value).toBe('quick')
   })
 
+  test('is not blocked by a flood of another name, or by forwarded requests', async () => {
+    const rig = new PeerRig()
+    const [one, two] = await rig.pair()
+    const slow = manual<string>()
+    two.peers.serve('slow', anything, () => slow.promise)
+    two.peers.serve('machine', anything, async (body) => body ?? slow.promise)
+    for (let count = 0; count < 1_000; count++) outcome(one.peers.request(2, 'slow', null, 60_000))
+    const parked = Array.from({ length: 1_001 }, () =>
+      outcome(one.peers.request(2, 'machine', null, 60_000, 'mallory')),
+    )
+    const answers = [undefined, 'ann'].map((client) =>
+      outcome(one.peers.request(2, 'machine', 'ok', 100, client)),
+    )
+    await rig.pass(5)
+    expect(answers).toEqual([{ value: 'ok' }, { value: 'ok' }])
+    expect(parked.filter(({ value }) => value !== 'pending')).toEqual([])
+  })
+
+  test.each(['requests', 'responses'])("is forwarded ahead of another client's large %s", async (large) => {
+    const rig = new PeerRig()
+    const [one, two] = await rig.pair()
+    const bytes = Buffer.alloc(1024 * 1024)
+    two.peers.serve('machine', anything, async (body) => (body === 'list' ? bytes : null))
+    const finished: string[] = []
+    const ask = (client: string, body: unknown, label = client) =>
+      one.peers.request(2, 'machine', body, 60_000, client).then(
+        () => finished.push(label),
+        (error: PeerRequestError) => finished.push(error.failure),
+      )
+    const flood = Array.from({ length: 20 }, (_, index) => `${index}`)
+    for (const label of flood) void ask('mallory', large === 'requests' ? bytes : 'list', label)
+    void ask('ann', null)
+    for (let steps = 0; finished.length <= flood.length && steps < 500; steps++) await rig.pass(5)
+    expect(finished.filter((label) => label !== 'ann')).toEqual(flood)
+    expect(finished.slice(0, 4)).toContain('ann')
+  })
+
   test('has at most 16 MiB, and so has its answer', async () => {
     const rig = new PeerRig()
     const [one, two] = await rig.pair()

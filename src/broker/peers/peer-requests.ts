@@ -1,12 +1,19 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
+import { RoundRobin } from '../../base/round-robin.ts'
 import { clippedText, isText, isWhole } from './fields.ts'
 import { type Frame, FrameError, OWN_KINDS, packr } from './frame.ts'
 import type { FrameConnection } from './frame-connection.ts'
 import type { Shape } from './shapes.ts'
 
-/** Requests of one peer, or to one, that have no answer yet. */
+/** The unanswered requests of one name from or to a peer. A flood of one kind must not block the others. */
 const OUTSTANDING_MAX = 1000
+/** The same for the forwarded requests of one client. The listeners admit fewer from one user. */
+const FORWARDED_MAX = 100_000
+/** Unsent bytes above which forwarded requests and their responses wait, so that Raft messages still fit. */
+const FORWARDING_BYTES_MAX = 256 * 1024
+const FORWARDING_TURN_MS = 5
+const CLIENT_LENGTH_MAX = 300
 /** Unsent bytes above which nothing more is asked. */
 const ASKING_BYTES_MAX = 1024 * 1024
 /** Unsent bytes above which somebody asks and does not read what he is told. */
@@ -84,12 +91,17 @@ export interface RequestHandlers {
 
 interface Question {
   readonly name: string
+  /** See `shareOf`. */
+  readonly share: string
   readonly timer: Timer
   readonly resolve: (answer: unknown) => void
   readonly reject: (error: PeerRequestError) => void
 }
 
-/** The requests on one connection, in both directions: as long as it is there. */
+/**
+ * The requests on one connection, in both directions. A request that is forwarded for a client waits in that client's
+ * queue before it is sent, before it is handled, and before its response is sent (ADR 50).
+ */
 export class PeerRequests implements AskingConnection {
   readonly #connection: FrameConnection
   readonly #environment: Environment
@@ -98,8 +110,11 @@ export class PeerRequests implements AskingConnection {
   readonly #bodyBytesMax: number
   readonly #questions = new Map<number, Question>()
   readonly #onClose = new Set<() => void>()
+  /** By share. */
+  readonly #askedCounts = new Map<string, number>()
+  readonly #servedCounts = new Map<string, number>()
+  readonly #forwarded: RoundRobin
   #lastId = 0
-  #servedCount = 0
 
   constructor(
     connection: FrameConnection,
@@ -112,13 +127,21 @@ export class PeerRequests implements AskingConnection {
     this.#handlers = handlers
     this.#from = from
     this.#bodyBytesMax = from === null ? GUEST_BODY_BYTES_MAX : BODY_BYTES_MAX
+    this.#forwarded = new RoundRobin(
+      environment,
+      FORWARDING_TURN_MS,
+      () => connection.isClosed || connection.bufferedBytes >= FORWARDING_BYTES_MAX,
+    )
   }
 
-  /** Asks the other side. Rejects with a PeerRequestError. */
-  ask(name: string, body: unknown, timeoutMs: number): Promise<unknown> {
+  /** Asks the other side. Rejects with a PeerRequestError. Requests with the same `client` are handled in order. */
+  ask(name: string, body: unknown, timeoutMs: number, client?: string): Promise<unknown> {
     const connection = this.#connection
     if (connection.isClosed) return Promise.reject(unreachable(name))
-    if (this.#questions.size >= OUTSTANDING_MAX || connection.bufferedBytes >= ASKING_BYTES_MAX)
+    const queue = client?.slice(0, CLIENT_LENGTH_MAX)
+    const [share, countMax] = shareOf(name, queue)
+    const isBackedUp = queue === undefined && connection.bufferedBytes >= ASKING_BYTES_MAX
+    if (isBackedUp || (this.#askedCounts.get(share) ?? 0) >= countMax)
       return Promise.reject(
         new PeerRequestError(
           'overloaded',
@@ -141,9 +164,20 @@ export class PeerRequests implements AskingConnection {
           ),
         ),
       )
-      this.#questions.set(id, { name, timer, resolve, reject })
-      connection.send(OWN_KINDS.request, packr.pack([id, name]), [packed])
+      this.#questions.set(id, { name, share, timer, resolve, reject })
+      addTo(this.#askedCounts, share, 1)
+      if (queue === undefined) connection.send(OWN_KINDS.request, packr.pack([id, name]), [packed])
+      else
+        this.#forwarded.add(queue, () => {
+          if (this.#questions.has(id))
+            connection.send(OWN_KINDS.request, packr.pack([id, name, queue]), [packed])
+        })
     })
+  }
+
+  /** Call when the connection has sent some of its buffered bytes. */
+  relieved(): void {
+    this.#forwarded.run()
   }
 
   /** Takes a frame of the kinds request, reply and failure. */
@@ -152,7 +186,9 @@ export class PeerRequests implements AskingConnection {
     if (!isWhole(id, 1)) throw new FrameError('an inter-broker request or response has no id')
     if (kind === OWN_KINDS.request) {
       if (!isText(second, NAME_LENGTH_MAX)) throw new FrameError('an inter-broker request has no name')
-      void this.#serve(id, second, bodyIn(bytes))
+      const body = bodyIn(bytes)
+      if (!isText(third, CLIENT_LENGTH_MAX)) void this.#serve(id, second, body)
+      else this.#forwarded.add(third, () => void this.#serve(id, second, body, third))
     } else if (kind === OWN_KINDS.reply) {
       const question = this.#end(id)
       question?.resolve(bodyIn(bytes))
@@ -161,6 +197,7 @@ export class PeerRequests implements AskingConnection {
 
   /** The connection is gone: whoever waits for an answer, or works for one, hears it at once. */
   close(): void {
+    this.#forwarded.clear()
     for (const [id, { name }] of this.#questions)
       this.#fail(
         id,
@@ -179,10 +216,11 @@ export class PeerRequests implements AskingConnection {
     return () => this.#onClose.delete(callback)
   }
 
-  async #serve(id: number, name: string, body: unknown): Promise<void> {
+  async #serve(id: number, name: string, body: unknown, queue?: string): Promise<void> {
     const served = this.#handlers.byName.get(name)
-    if (this.#servedCount >= OUTSTANDING_MAX)
-      this.#refuse(id, 'overloaded', `more than ${OUTSTANDING_MAX} inter-broker requests are in flight`)
+    const [share, countMax] = shareOf(name, queue)
+    if ((this.#servedCounts.get(share) ?? 0) >= countMax)
+      this.#refuse(id, 'overloaded', `more than ${countMax} inter-broker requests are in flight`)
     else if (served === undefined)
       this.#refuse(id, 'unknown-request', `unsupported inter-broker request ${name}`)
     else if (!served.shape(body))
@@ -192,21 +230,36 @@ export class PeerRequests implements AskingConnection {
         `the inter-broker ${name} request is malformed or comes from an incompatible release`,
       )
     else {
-      this.#servedCount++
+      addTo(this.#servedCounts, share, 1)
       try {
-        const answer = packr.pack(await served.handler(body, this.#from, this))
-        if (answer.length > this.#bodyBytesMax)
-          this.#refuse(id, 'too-large', `the response to the inter-broker ${name} request is too large`)
-        else this.#answer(OWN_KINDS.reply, packr.pack([id]), answer)
+        const result = await served.handler(body, this.#from, this)
+        // A result shares its memory with the service's state until it is encoded.
+        if (queue === undefined) this.#reply(id, name, result)
+        else this.#forwarded.add(queue, () => this.#reply(id, name, result), true)
       } catch (error) {
-        if (error instanceof AssertionError) throw error
-        if (error instanceof RequestRefusal) this.#refuse(id, error.refusal, error.message)
-        else {
-          this.#handlers.faulted(name, error)
-          this.#refuse(id, 'fault', `the ${name} request failed with an internal error on the other broker`)
-        }
+        this.#failed(id, name, error)
       }
-      this.#servedCount--
+      addTo(this.#servedCounts, share, -1)
+    }
+  }
+
+  #reply(id: number, name: string, result: unknown): void {
+    try {
+      const answer = packr.pack(result)
+      if (answer.length > this.#bodyBytesMax)
+        this.#refuse(id, 'too-large', `the response to the inter-broker ${name} request is too large`)
+      else this.#answer(OWN_KINDS.reply, packr.pack([id]), answer)
+    } catch (error) {
+      this.#failed(id, name, error)
+    }
+  }
+
+  #failed(id: number, name: string, error: unknown): void {
+    if (error instanceof AssertionError) throw error
+    if (error instanceof RequestRefusal) this.#refuse(id, error.refusal, error.message)
+    else {
+      this.#handlers.faulted(name, error)
+      this.#refuse(id, 'fault', `the ${name} request failed with an internal error on the other broker`)
     }
   }
 
@@ -230,9 +283,21 @@ export class PeerRequests implements AskingConnection {
     const question = this.#questions.get(id)
     if (question === undefined) return null
     this.#questions.delete(id)
+    addTo(this.#askedCounts, question.share, -1)
     question.timer.cancel()
     return question
   }
+}
+
+/** The key under which an unanswered request is counted, and the limit of that count. */
+function shareOf(name: string, client: string | undefined): readonly [share: string, countMax: number] {
+  return client === undefined ? [name, OUTSTANDING_MAX] : [`${name} ${client}`, FORWARDED_MAX]
+}
+
+function addTo(counts: Map<string, number>, key: string, change: number): void {
+  const count = (counts.get(key) ?? 0) + change
+  if (count === 0) counts.delete(key)
+  else counts.set(key, count)
 }
 
 /** The body of a request or an answer. @throws FrameError */

@@ -126,10 +126,10 @@ export class Counters {
   }
 
   /** The first namespaces of which there are counters or settings. */
-  async namespaces(page: Page): Promise<readonly ListedNamespace[] | Refused> {
+  async namespaces(page: Page, { principal }: HttpRequest): Promise<readonly ListedNamespace[] | Refused> {
     if (await this.#port.isUnused()) return []
     const replies = await Promise.all(
-      MACHINE_KEYS.map((key) => this.#port.submit(key, { kind: 'namespaces', page }, null)),
+      MACHINE_KEYS.map((key) => this.#port.submit(key, { kind: 'namespaces', page }, { principal })),
     )
     const pages: (readonly ListedNamespace[])[] = []
     for (const reply of replies) {
@@ -145,13 +145,15 @@ export class Counters {
     prefix: string,
     after: string,
     limit: number,
+    request?: HttpRequest,
   ): Promise<readonly Count[] | Refused> {
     if (await this.#port.isUnused()) return []
     const found: Count[] = []
     const page = { prefix, after, limit }
+    const origin = request === undefined ? null : { principal: request.principal }
     // One after the other: each looks at all of its names.
     for (const key of MACHINE_KEYS) {
-      const reply = await this.#port.submit(key, { kind: 'page', namespace, page }, null)
+      const reply = await this.#port.submit(key, { kind: 'page', namespace, page }, origin)
       if (isRefused(reply)) return reply
       found.push(...(reply as ReplyOf<'counts'>).counts)
     }

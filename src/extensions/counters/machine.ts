@@ -243,7 +243,10 @@ export class CounterMachine
     if (scan === null || counts !== null)
       return { events: [], replies: [{ ticket: asked, reply: { counts: counts ?? [] } }] }
     const again: CounterCommand = { ...command, begun: { scan, asked } }
-    return { events: [], timers: [{ key: `page ${asked}`, delayMs: END_OF_TURN, command: again }] }
+    return {
+      events: [],
+      timers: [{ key: `page ${asked}`, delayMs: END_OF_TURN, command: again, queue: namespace }],
+    }
   }
 
   answer(query: CounterQuery, now: SystemNow): CounterValue {

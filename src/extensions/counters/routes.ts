@@ -145,7 +145,7 @@ async function list(counters: Counters, request: HttpRequest): Promise<HttpAnswe
   const { prefix, cursor, limit } = request.query
   const pageSize = Number(limit)
   // One more tells whether there is a next page.
-  const page = await counters.page(request.parameters['namespace']!, prefix!, cursor!, pageSize + 1)
+  const page = await counters.page(request.parameters['namespace']!, prefix!, cursor!, pageSize + 1, request)
   if (isRefused(page)) return refusedProblem(page)
   const shown = page.slice(0, pageSize)
   return jsonAnswer(200, {

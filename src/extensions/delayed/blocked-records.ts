@@ -1,7 +1,7 @@
 import type { TimerChange } from '../../machine/machine.ts'
 import type { Agenda } from '../../machine/moments/agenda.ts'
 import { partitionKey } from '../../machine/system/outbox.ts'
-import type { PartitionId, SystemNow } from '../../machine/system/system-machine.ts'
+import type { Effect, PartitionId, SystemNow } from '../../machine/system/system-machine.ts'
 
 /** Checks whether a blocked target has recovered. */
 export interface RetryCommand {
@@ -15,6 +15,8 @@ const RELEASED_MAX = 5_000
 const IDLE_RETRIES_MAX = 8
 
 interface Queue {
+  /** The owner of the first record. */
+  readonly user: string | undefined
   ids: number[]
   /** The records that are back on the agenda. Only they may be sent, because all others are newer. */
   readonly released: Set<number>
@@ -39,11 +41,21 @@ export class BlockedRecords {
   }
 
   /** Postpones a record if its target is blocked or has earlier records waiting. Returns the timers to set, or null if the record can be sent. */
-  postpone(id: number, target: PartitionId, now: SystemNow): readonly TimerChange<RetryCommand>[] | null {
+  postpone(
+    id: number,
+    { target, user }: Effect,
+    now: SystemNow,
+  ): readonly TimerChange<RetryCommand>[] | null {
     const queue = this.#queues.size === 0 ? undefined : this.#queues.get(partitionKey(target))
     if (queue === undefined) {
-      if (!now.isBlocked(target)) return null
-      this.#queues.set(partitionKey(target), { ids: [id], released: new Set(), returned: [], idleRetries: 0 })
+      if (!now.isBlocked(target, user)) return null
+      this.#queues.set(partitionKey(target), {
+        user,
+        ids: [id],
+        released: new Set(),
+        returned: [],
+        idleRetries: 0,
+      })
       return [retryAfter(target)]
     }
     if (!queue.released.delete(id)) {
@@ -51,7 +63,7 @@ export class BlockedRecords {
       return []
     }
     queue.idleRetries = 0
-    if (queue.returned.length > 0 || now.isBlocked(target)) {
+    if (queue.returned.length > 0 || now.isBlocked(target, user)) {
       queue.returned.push(id)
       return []
     }
@@ -64,7 +76,7 @@ export class BlockedRecords {
     const queue = this.#queues.get(partitionKey(target))
     if (queue === undefined) return []
     const isReleasing = queue.released.size > 0 && ++queue.idleRetries < IDLE_RETRIES_MAX
-    if (!isReleasing && !now.isBlocked(target)) this.#release(target, queue)
+    if (!isReleasing && !now.isBlocked(target, queue.user)) this.#release(target, queue)
     return [retryAfter(target)]
   }
 

@@ -37,10 +37,14 @@ export class DeadLetters {
       return null
     }
     this.#missingSince.delete(place.topic)
-    if (typeof target === 'object') return { target, records: [letter] }
+    if (typeof target === 'object') return { target, records: [letter], user: owner?.name }
     // The topic is compacted.
     const keyed = { ...letter, key: Buffer.from(`${place.partition}-${place.offset}`) }
-    return { target: now.routeOf(topic, keyed, owner, room) as PartitionId, records: [keyed] }
+    return {
+      target: now.routeOf(topic, keyed, owner, room) as PartitionId,
+      records: [keyed],
+      user: owner?.name,
+    }
   }
 
   /** The dead-letter topic of a delay topic, to be created for that topic's owner. */

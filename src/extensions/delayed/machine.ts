@@ -182,14 +182,14 @@ export class DelayedMachine
     }
     const route = record.isTooLarge === true ? 'too-large' : routed
     if (typeof route === 'object') {
-      const timers = this.#blocked.postpone(id, route, now)
+      const effect = { target: route, records: [delivered], user: owner?.name }
+      const timers = this.#blocked.postpone(id, effect, now)
       if (timers !== null) return { events: [], timers }
       this.#tallies.late(room.topic, now.wallMs - dueMs)
-      const effects = [{ target: route, records: [delivered] }]
-      return { events: [this.#ended(room, offset, 'delivered')], effects }
+      return { events: [this.#ended(room, offset, 'delivered')], effects: [effect] }
     }
     const effect = this.#deadLetters.effectOf(record, room.id, place, reasonOf(route, target), now)
-    const timers = effect === null ? null : this.#blocked.postpone(id, effect.target, now)
+    const timers = effect === null ? null : this.#blocked.postpone(id, effect, now)
     if (timers !== null) return { events: [], timers }
     if (effect !== null) return { events: [this.#ended(room, offset, 'dead-lettered')], effects: [effect] }
     this.#agenda.add(now.wallMs + this.#deadLetters.againMs(room.topic, now), id)
@@ -214,11 +214,12 @@ export class DelayedMachine
     const room = { topicId, partition: place.partition }
     const effect = this.#deadLetters.effectOf(record, room, place, reason, now)
     if (effect === null) {
+      const owner = now.sourceOwner(topicId)
       const canReturn =
         this.#deadLetters.isGivenUp(place.topic, now) &&
-        typeof now.routeOf(place.topic, record, now.sourceOwner(topicId)) === 'object'
+        typeof now.routeOf(place.topic, record, owner) === 'object'
       return canReturn
-        ? { events: [], effects: [{ target: room, records: [returnedRecord(record)] }] }
+        ? { events: [], effects: [{ target: room, records: [returnedRecord(record)], user: owner?.name }] }
         : { ...NOTHING, missingTopic: this.#deadLetters.missingTopic(room, place.topic, now) }
     }
     this.#tallies.ended(place.topic, 'dead-lettered')

@@ -6,7 +6,7 @@ import { ProblemError, revokedAccess } from '../../base/http-problem.ts'
 import type { HttpRequest } from '../../base/http-route.ts'
 import { isRefused, type Refused } from '../../machine/answers.ts'
 import { partitionOfKey } from '../../machine/partition-of-key.ts'
-import type { RoutePort } from '../../machine/system/system.ts'
+import type { CommandOrigin, RoutePort } from '../../machine/system/system.ts'
 import type { Ask, LockCommand, LockQuery, LockReply, LockState } from './lock-command.ts'
 import { Withdrawals } from './withdrawals.ts'
 
@@ -34,7 +34,7 @@ export class Locks {
 
   submit(
     command: LockCommand & { readonly name: string },
-    request: HttpRequest | null,
+    request: CommandOrigin,
   ): Promise<LockReply | Refused> {
     return this.#port.submit(command.name, command, request)
   }
@@ -44,7 +44,7 @@ export class Locks {
     const { environment } = this.#port
     if (environment === null) return { refused: 'loading' }
     const ask: Ask = { ...asked, id: this.#newId(environment) }
-    return this.#orWithdraw(ask, environment, () =>
+    return this.#orWithdraw(ask, principal, environment, () =>
       this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs: 0 }, { principal }),
     )
   }
@@ -62,14 +62,16 @@ export class Locks {
     if (request.idempotency !== undefined)
       return this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs }, request)
     if (waitMs === 0)
-      return this.#orWithdraw(ask, environment, () =>
+      return this.#orWithdraw(ask, request.principal, environment, () =>
         this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs }, request),
       )
     const { aborted } = request
-    const leave = () => this.#withdrawalsOf(ask.name, environment).add(ask)
+    const leave = () => this.#withdrawalsOf(ask.name, environment).add(ask, request.principal)
     aborted.addEventListener('abort', leave)
     try {
-      return await this.#orWithdraw(ask, environment, () => this.#wait(ask, waitMs, environment, request))
+      return await this.#orWithdraw(ask, request.principal, environment, () =>
+        this.#wait(ask, waitMs, environment, request),
+      )
     } finally {
       aborted.removeEventListener('abort', leave)
     }
@@ -78,20 +80,21 @@ export class Locks {
   /** Sends a request for a lock, and withdraws it if its outcome is unknown. Every request without an Idempotency-Key needs this. */
   async #orWithdraw(
     ask: Ask,
+    principal: Principal,
     environment: Environment,
     send: () => Promise<LockReply | Refused>,
   ): Promise<LockReply | Refused> {
     const withdrawals = this.#withdrawalsOf(ask.name, environment)
     withdrawals.sendAhead(ask.name)
     const reply = await send()
-    if (isRefused(reply)) withdrawals.add(ask)
+    if (isRefused(reply)) withdrawals.add(ask, principal)
     return reply
   }
 
   #withdrawalsOf(name: string, environment: Environment): Withdrawals {
     const shard = partitionOfKey(name, MACHINE_COUNT)
     this.#withdrawals[shard] ??= new Withdrawals(
-      (command) => this.#port.submit(command.name, command, null),
+      (command, principal) => this.#port.submit(command.name, command, { principal }),
       environment,
     )
     return this.#withdrawals[shard]
@@ -151,10 +154,10 @@ export class Locks {
   }
 
   /** The locks of all machines that are held. */
-  async list(page: Page): Promise<readonly LockState[] | Refused> {
+  async list(page: Page, request: HttpRequest): Promise<readonly LockState[] | Refused> {
     if (await this.#port.isUnused()) return []
     const replies = await Promise.all(
-      EVERY_MACHINE.map((key) => this.#port.query(key, { kind: 'list', page })),
+      EVERY_MACHINE.map((key) => this.#port.query(key, { kind: 'list', page }, request)),
     )
     const found = new Map<string, LockState>()
     const names = new FirstNames(page)

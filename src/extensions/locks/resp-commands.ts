@@ -25,7 +25,7 @@ export function lockCommands(locks: Locks): readonly RespCommand[] {
     const [name, token] = [call.text(0), call.integer(1)]
     if (!LOCK_NAME.test(name)) return NAME_FAULT
     if (token === null || token < 1) return TOKEN_FAULT
-    const reply = await locks.submit({ kind, name, token }, null)
+    const reply = await locks.submit({ kind, name, token }, { principal: call.principal })
     return isRefused(reply) ? REFUSALS[reply.refused] : Number(reply.kind !== 'lost')
   }
   return [

@@ -129,13 +129,14 @@ function nameOf({ name }: LockState): string {
   return name
 }
 
-async function list(locks: Locks, { query, sees }: HttpRequest): Promise<HttpAnswer> {
+async function list(locks: Locks, request: HttpRequest): Promise<HttpAnswer> {
+  const { query, sees } = request
   const { prefix, cursor } = query as { readonly prefix: string; readonly cursor: string }
   const found = await allowedPage(
     { prefix, after: cursor, limit: Number(query['limit']) },
     {
       read: async (asked) =>
-        cutPage(await locks.list({ ...asked, limit: asked.limit + 1 }), asked.limit, nameOf),
+        cutPage(await locks.list({ ...asked, limit: asked.limit + 1 }, request), asked.limit, nameOf),
       nameOf,
       isAllowed: (name) => sees('describe', 'lock', name),
     },

@@ -1,3 +1,4 @@
+import { ANONYMOUS, type Principal } from '../../base/access.ts'
 import type { Environment } from '../../base/environment.ts'
 import { isRefused, type Refused } from '../../machine/answers.ts'
 import type { Ask, LockCommand, LockReply } from './lock-command.ts'
@@ -9,11 +10,16 @@ const FAILOVER_MS_MAX = 30_000
 /** Beyond this, the oldest are kept: they were in flight when the outage began, and later requests were never applied. */
 const PENDING_MAX = 10_000
 
-type Submit = (command: Extract<LockCommand, { kind: 'leave' }>) => Promise<LockReply | Refused>
+type Submit = (
+  command: Extract<LockCommand, { kind: 'leave' }>,
+  principal: Principal,
+) => Promise<LockReply | Refused>
 
 interface Withdrawal {
   readonly name: string
   readonly id: string
+  /** The sender of the request. With the same principal, a forwarded withdrawal cannot overtake the request. */
+  readonly principal: Principal
   /** When a lock granted to the request has expired anyway; monotonic. */
   readonly untilMs: number
 }
@@ -37,11 +43,12 @@ export class Withdrawals {
     this.#environment = environment
   }
 
-  add({ name, id, ttlMs, delayMs }: Ask): void {
+  add({ name, id, ttlMs, delayMs }: Ask, principal = ANONYMOUS): void {
     if (this.#pending.size >= PENDING_MAX || this.#pending.has(id)) return
     const withdrawal = {
       name,
       id,
+      principal,
       untilMs: this.#environment.monotonicMs() + FAILOVER_MS_MAX + ttlMs + delayMs,
     }
     this.#pending.set(id, withdrawal)
@@ -74,8 +81,8 @@ export class Withdrawals {
   }
 
   async #send(withdrawal: Withdrawal): Promise<boolean> {
-    const { name, id } = withdrawal
-    const isDone = !isRefused(await this.#submit({ kind: 'leave', name, id }))
+    const { name, id, principal } = withdrawal
+    const isDone = !isRefused(await this.#submit({ kind: 'leave', name, id }, principal))
     if (isDone) this.#remove(withdrawal)
     return isDone
   }

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { systemNow } from '../../../test/support/system-now.ts'
+import type { Owner } from '../../base/owner.ts'
 import { ZERO_UUID } from '../../base/uuid.ts'
 import { LimitEvents } from './limit-events.ts'
 
@@ -28,6 +29,15 @@ it('many keys and long ones are told in part', () => {
   expect(eventsOf(...many).take(now)).toHaveLength(1_000)
   const long = many.map((key) => key.padEnd(4_000, '\u0000'))
   expect(eventsOf(...long).take(now).length).toBeLessThan(50)
+})
+
+it("a flood of events does not displace another owner's", () => {
+  const events = eventsOf(...Array.from({ length: 1_100 }, (_, index) => `${index}`.padEnd(1_000)))
+  events.add(
+    { topic: 'seen', owner: { name: 'ann' } as Owner, domain: 'ann', limit: 'login', key: 'k' },
+    'near',
+  )
+  expect(events.take(now).map(({ records }) => String(records[0]!.key))).toContain('k')
 })
 
 it('nothing is told where there is no topic, or it has not taken what it was told', () => {

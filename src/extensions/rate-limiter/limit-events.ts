@@ -13,13 +13,15 @@ interface Subject {
   readonly key: string
 }
 
-/** The most keys, and the bytes, of which one second tells. */
-const KEYS_MAX = 1_000
+/** The limits of one second's events: the keys of one owner, the keys of all owners, and the bytes. */
+const OWNER_KEYS_MAX = 1_000
+const KEYS_MAX = 10_000
 const BYTES_MAX = 1024 * 1024
 
 /** The events of a second, to be records of the topics that limits name: one for each key, with its counts. */
 export class LimitEvents {
   readonly #counts = new Map<string, Subject & Record<Notable, number>>()
+  readonly #keyCounts = new Map<string | undefined, number>()
 
   get isEmpty(): boolean {
     return this.#counts.size === 0
@@ -30,16 +32,26 @@ export class LimitEvents {
     const id = `${topic} ${domain} ${limit} ${key}`
     let counts = this.#counts.get(id)
     if (counts === undefined) {
-      if (this.#counts.size >= KEYS_MAX) return
+      const keyCount = this.#keyCountOf(subject)
+      if (keyCount >= OWNER_KEYS_MAX || this.#counts.size >= KEYS_MAX) return
+      this.#keyCounts.set(subject.owner?.name, keyCount + 1)
       counts = { ...subject, near: 0, rejected: 0, shadow: 0 }
       this.#counts.set(id, counts)
     }
     counts[notable] += count
   }
 
+  #keyCountOf({ owner }: Subject): number {
+    return this.#keyCounts.get(owner?.name) ?? 0
+  }
+
   /** Hands over the second's records, as far as their topics exist and their owners may write to them. */
   take(now: SystemNow): readonly Effect[] {
-    const all = [...this.#counts.values()]
+    // Owners with few events come first, so that a flood loses only its own.
+    const all = [...this.#counts.values()].sort(
+      (one, other) => this.#keyCountOf(one) - this.#keyCountOf(other),
+    )
+    this.#keyCounts.clear()
     this.#counts.clear()
     const effects: Effect[] = []
     let byteLength = 0
@@ -48,7 +60,9 @@ export class LimitEvents {
       byteLength += record.key!.length + record.value!.length
       if (byteLength > BYTES_MAX) break
       const target = now.routeOf(topic, record, owner)
-      if (typeof target !== 'string' && !now.isBlocked(target)) effects.push({ target, records: [record] })
+      const user = owner?.name
+      if (typeof target !== 'string' && !now.isBlocked(target, user))
+        effects.push({ target, records: [record], user })
     }
     return effects
   }

@@ -382,7 +382,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
       return { events, replies: [{ ticket: asked, reply, isVolatile: true }], timers }
     }
     const command: LimiterCommand = { kind: 'check', domain, checks, begun: progress }
-    return { events: [], timers: [...timers, { key: `check ${asked}`, delayMs: 0, command }] }
+    return { events: [], timers: [...timers, { key: `check ${asked}`, delayMs: 0, command, queue: domain }] }
   }
 
   #eventsOf(domain: string, used: UsedKeys): readonly LimiterEvent[] {

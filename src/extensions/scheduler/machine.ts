@@ -29,7 +29,14 @@ import { Moments } from './moments.ts'
 import { MISSED_MS, withPastRun } from './past-runs.ts'
 import { nextNewRun, withRun } from './ran-times.ts'
 import { type FiredRun, isActive, type Run, RunBook, type RunEvent, scheduleOf } from './run-book.ts'
-import { denialOfSchedule, effectOf, hindranceOf, stateOf } from './run-effect.ts'
+import {
+  BLOCKED,
+  denialOfSchedule,
+  effectOf,
+  hindranceOf,
+  stateOf,
+  waitsForDeadLetters,
+} from './run-effect.ts'
 import { RunHistory } from './run-history.ts'
 import { runPage } from './run-page.ts'
 import { rememberingTimeText, runIdOf, runRecord } from './run-record.ts'
@@ -294,6 +301,7 @@ export class SchedulerMachine
     if (isWorked(target)) {
       const hindrance = target.topic === undefined ? null : hindranceOf(held, now)
       if (hindrance !== null) return hindrance
+      if (waitsForDeadLetters(held, now)) return BLOCKED
       const decision = this.#desk.begin(held, run, now, overlap)
       return decision === null ? null : this.#worked(decision)
     }

@@ -164,7 +164,7 @@ async function submit(
 
 async function show(schedules: Schedules, request: HttpRequest): Promise<HttpAnswer> {
   const id = idOf(request)
-  const reply = await schedules.query({ kind: 'show', id })
+  const reply = await schedules.query({ kind: 'show', id }, request)
   if (isRefused(reply)) return refusedProblem(reply)
   if (reply.kind !== 'schedule') return fault(reply, id)
   const { headers, ...answer } = shownAnswer(request, bodyOf(reply.state), reply.state.schedule.version)
@@ -172,13 +172,14 @@ async function show(schedules: Schedules, request: HttpRequest): Promise<HttpAns
   return { ...answer, headers: { ...headers, 'cache-control': 'no-store' } }
 }
 
-async function list(schedules: Schedules, { query, sees }: HttpRequest): Promise<HttpAnswer> {
+async function list(schedules: Schedules, request: HttpRequest): Promise<HttpAnswer> {
+  const { query, sees } = request
   const { prefix, cursor: after } = query as { prefix: string; cursor: string }
   const found = await allowedPage<ScheduleState>(
     { prefix, after, limit: Number(query['limit']) },
     {
       read: async (page) => {
-        const reply = await schedules.query({ kind: 'list', page })
+        const reply = await schedules.query({ kind: 'list', page }, request)
         if (isRefused(reply)) return reply
         const { states, hasMore } = reply as Extract<SchedulerReply, { kind: 'schedules' }>
         return { items: states, next: hasMore ? states.at(-1)!.schedule.id : null }
@@ -236,7 +237,7 @@ function read(given: readonly GivenSchedule[]): readonly NamedDefinition[] | str
 
 async function preview(schedules: Schedules, request: HttpRequest): Promise<HttpAnswer> {
   const id = idOf(request)
-  const reply = await schedules.query({ kind: 'show', id })
+  const reply = await schedules.query({ kind: 'show', id }, request)
   if (isRefused(reply)) return refusedProblem(reply)
   if (reply.kind !== 'schedule') return fault(reply, id)
   const { schedule } = reply.state

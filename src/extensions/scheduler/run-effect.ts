@@ -35,18 +35,20 @@ export function effectTo(
   if (topic === RUNS_TOPIC || topic === WEBHOOK_CALLS_TOPIC)
     return `target topic ${topic} is internal, so only brokers can write to it`
   const route: PartitionId | string = now.routeOf(topic, record, owner)
-  if (typeof route === 'object') return { target: route, records: [record] }
+  if (typeof route === 'object') return { target: route, records: [record], user: owner?.name }
   if (route === 'denied') return `the schedule's owner may not write to topic ${topic}`
   return route === 'no-topic'
     ? `target topic ${topic} does not exist`
     : `target topic ${topic} requires a record key`
 }
 
-const BLOCKED = 'the target partition is unavailable, and its share of the outbox is full'
+/** The reason why a run waits for the outbox. */
+export const BLOCKED =
+  "the target partition is unavailable or too slow, and its share or the owner's share of the outbox is full"
 
 /** Returns the effect, or the reason to postpone it if its target is blocked. */
 export function unlessBlocked(effect: Effect | string, now: SystemNow): Effect | string {
-  return typeof effect === 'object' && now.isBlocked(effect.target) ? BLOCKED : effect
+  return typeof effect === 'object' && now.isBlocked(effect.target, effect.user) ? BLOCKED : effect
 }
 
 /** The effect of a run that is over with its record, or why there can be none. */
@@ -58,7 +60,8 @@ export function effectOf(
   const { topic } = definition.target
   if (topic !== undefined) return unlessBlocked(effectTo(topic, record, owner, now), now)
   const route = now.routeOf(WEBHOOK_CALLS_TOPIC, record, SERVICE)
-  return unlessBlocked({ target: typeof route === 'object' ? route : CALLS_TO_COME, records: [record] }, now)
+  const target = typeof route === 'object' ? route : CALLS_TO_COME
+  return unlessBlocked({ target, records: [record], user: owner?.name }, now)
 }
 
 /** The reason why runs could not write what they have to; null: they can. */
@@ -80,10 +83,11 @@ export function letterOf(
   now: SystemNow,
 ): Effect | null {
   if (topic === undefined) return null
-  const letter = deadLetter(target, run)
+  // A failure cannot be postponed. The value and headers are those of the schedule, so the owner still has them.
+  const letter = deadLetter(now.isOutboxFull(owner?.name) ? {} : target, run)
   const route = now.routeOf(topic, letter, owner)
   const toCome = { topicId: LETTERS_TO_COME, partition: partitionOfKey(topic, ROWS) }
-  return { target: typeof route === 'object' ? route : toCome, records: [letter] }
+  return { target: typeof route === 'object' ? route : toCome, records: [letter], user: owner?.name }
 }
 
 /** A schedule as it is now, and why it waits if it does. */
@@ -100,8 +104,14 @@ export function stateOf(schedule: HeldSchedule, now: SystemNow, shared?: SharedT
   }
 }
 
+/** Whether new runs must wait, because the outbox could not take their dead letters. */
+export function waitsForDeadLetters({ definition, owner }: NamedDefinition, now: SystemNow): boolean {
+  return definition.dead_letter !== undefined && now.isOutboxFull(owner?.name)
+}
+
 function blockageOf(named: NamedDefinition, now: SystemNow): string | null {
   const { target } = named.definition
+  if (waitsForDeadLetters(named, now)) return BLOCKED
   if (target.worker !== undefined) return null
   const effect = effectOf(named, runRecord(target, named.id, { id: '', forMs: 0, firedMs: 0 }), now)
   return effect === BLOCKED ? BLOCKED : null

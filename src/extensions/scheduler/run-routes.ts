@@ -54,7 +54,7 @@ async function backfill(schedules: Schedules, request: HttpRequest): Promise<Htt
     return problem('bad-request', `the schedule backfill start and end must ${TIME_FORM}`)
   if (startMs >= endMs)
     return problem('bad-request', 'the schedule backfill start must be earlier than its end')
-  const shown = await schedules.query({ kind: 'show', id })
+  const shown = await schedules.query({ kind: 'show', id }, request)
   if (isRefused(shown)) return refusedProblem(shown)
   if (shown.kind !== 'schedule') return fault(shown, id)
   const { environment } = schedules
@@ -101,7 +101,7 @@ async function list(schedules: Schedules, request: HttpRequest): Promise<HttpAns
     limit: Number(query['limit']),
   } as const
   for (let after = cursor; ; ) {
-    const reply = await schedules.query({ ...asked, after })
+    const reply = await schedules.query({ ...asked, after }, request)
     if (isRefused(reply)) return refusedProblem(reply)
     if (reply.kind !== 'runs') return fault(reply, schedule)
     const { next } = reply

@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import type { HttpRequest } from '../../base/http-route.ts'
 import type { Refused } from '../../machine/answers.ts'
-import type { RoutePort } from '../../machine/system/system.ts'
+import type { CommandOrigin, RoutePort } from '../../machine/system/system.ts'
 import type { NamedDefinition } from './definition.ts'
 import { rightsOfRuns } from './rights.ts'
 import type { SchedulerCommand, SchedulerQuery, SchedulerReply } from './schedule-command.ts'
@@ -30,15 +30,15 @@ export class Schedules {
     return owner === undefined ? named : { ...named, owner }
   }
 
-  async submit(command: SchedulerCommand, request: HttpRequest | null): Promise<SchedulerReply | Refused> {
+  async submit(command: SchedulerCommand, request: CommandOrigin | null): Promise<SchedulerReply | Refused> {
     // Whoever changes what is not there has nothing made. Workers may wait for the first schedule.
     if (command.kind !== 'put' && command.kind !== 'work' && (await this.#port.isUnused()))
       return { kind: 'unknown' }
     return this.#port.submit(MACHINE_KEY, command, request)
   }
 
-  async query(query: SchedulerQuery): Promise<SchedulerReply | Refused> {
-    if (!(await this.#port.isUnused())) return this.#port.query(MACHINE_KEY, query)
+  async query(query: SchedulerQuery, request: HttpRequest): Promise<SchedulerReply | Refused> {
+    if (!(await this.#port.isUnused())) return this.#port.query(MACHINE_KEY, query, request)
     const isOfOne = query.kind === 'runs' && query.schedule !== null
     return NOTHING_YET[isOfOne ? 'show' : query.kind]
   }

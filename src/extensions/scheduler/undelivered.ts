@@ -58,7 +58,8 @@ export function undelivered({ records }: Effect, known: Known, now: SystemNow): 
 /** Has a record go to a topic, which is made if it is not there. */
 function toBeMade(topic: string, record: EffectRecord, actor: Actor, now: SystemNow): Decision {
   const target = now.routeOf(topic, record, actor)
+  const user = actor === SERVICE ? undefined : actor?.name
   return typeof target === 'object'
-    ? { events: [], effects: [{ target, records: [record] }] }
+    ? { events: [], effects: [{ target, records: [record], user }] }
     : { events: [], missingTopic: { name: topic, actor } }
 }

@@ -324,9 +324,13 @@ function effectsOf(
 function effectOf({ topic, record, origin, owner }: Letter, now: SystemNow): Effect | null {
   const target = now.routeOf(topic, record, owner, origin)
   if (target === 'no-topic' || target === 'denied') return null
-  if (target !== 'needs-key') return { target, records: [record] }
+  if (target !== 'needs-key') return { target, records: [record], user: owner?.name }
   const keyed = { ...record, key: Buffer.from(now.uniqueId()) }
-  return { target: now.routeOf(topic, keyed, owner, origin) as PartitionId, records: [keyed] }
+  return {
+    target: now.routeOf(topic, keyed, owner, origin) as PartitionId,
+    records: [keyed],
+    user: owner?.name,
+  }
 }
 
 /** The secrets with a new one before them; the others end. */

@@ -130,12 +130,13 @@ export function idOf({ parameters }: HttpRequest): string {
   return parameters['id']!
 }
 
-async function list(webhooks: Webhooks, { query, sees }: HttpRequest): Promise<HttpAnswer> {
+async function list(webhooks: Webhooks, request: HttpRequest): Promise<HttpAnswer> {
+  const { query, sees } = request
   const { prefix, cursor: after } = query as { prefix: string; cursor: string }
   const page = await allowedPage(
     { prefix, after, limit: Number(query['limit']) },
     {
-      read: (asked) => webhooks.list(asked),
+      read: (asked) => webhooks.list(asked, request),
       nameOf: ({ webhook }) => webhook.id,
       isAllowed: (name) => sees('describe', 'webhook', name),
     },

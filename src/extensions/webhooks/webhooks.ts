@@ -69,12 +69,14 @@ export class Webhooks {
   }
 
   /** A page of all of them, in the order of their ids. `next`: the last name of the page, where there are more. */
-  async list(page: Page): Promise<WebhookPage | Refused> {
+  async list(page: Page, request: HttpRequest): Promise<WebhookPage | Refused> {
     if (await this.port.isUnused()) return { items: [], next: null }
     const asked: Promise<WebhookReply | Refused>[] = []
     // A digit is the key of the machine of that number.
     for (let machine = 0; machine < MACHINE_COUNT; machine++)
-      asked.push(this.port.query(String(machine), { kind: 'list', page: { ...page, limit: page.limit + 1 } }))
+      asked.push(
+        this.port.query(String(machine), { kind: 'list', page: { ...page, limit: page.limit + 1 } }, request),
+      )
     const states: WebhookState[] = []
     /** The ends of what was cut: behind the first of them some are not known. */
     const ends: string[] = []

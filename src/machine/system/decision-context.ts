@@ -53,7 +53,11 @@ export class DecisionContext {
       isKept,
       denialOf: access.denialOf,
       sourceOwner: this.#sourceOwner,
-      isBlocked: (target) => shares.isBlocked(target, monotonicMs),
+      isBlocked: (target, user) =>
+        shares.isUserFull(user) ||
+        (principal !== null && shares.isBacklogged(target, user)) ||
+        shares.isBlocked(target, monotonicMs),
+      isOutboxFull: this.#isOutboxFull,
       positionOf: this.#positionOf,
       routeOf: (topic, record, actor, origin) => {
         if (!access.mayWrite(actor, topic)) return 'denied'
@@ -73,6 +77,8 @@ export class DecisionContext {
   userOf({ topicId }: PartitionId): string | null {
     return this.#sourceOwner(topicId)?.name ?? null
   }
+
+  readonly #isOutboxFull = (user: string | undefined) => this.#options.shares.isUserFull(user)
 
   readonly #sourceOwner = (topicId: Uuid) => this.#options.access.sourceOwner(topicId)
 

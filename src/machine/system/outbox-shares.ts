@@ -9,13 +9,19 @@ const STALLED_MS = 1_000
 const TARGET_SHARE_MIN = 1 / 64
 /** Below this part of the outbox's capacity, every target is within its share. */
 const BUSY_SHARE = 1 / 8
+/** The multiple of the capacity that one user's targets may hold together, so that the hard limit is left for other users. */
+const USER_CAPACITIES = 2
+/** Above these parts of the capacity for both its user and its target, a client's request is rejected. */
+const REQUEST_USER_SHARE = 1 / 4
+const REQUEST_TARGET_SHARE = 1 / 256
 
 /**
  * Divides an outbox between its targets. A target may hold half of what the other targets leave free. Above that share, a target that
  * still acknowledges records pauses the machine's timers until it catches up, which keeps their order. A target that has stalled is
  * blocked instead: the machine postpones the work for that target and continues with the rest.
  *
- * Each partition has a minimum share, so a topic with many partitions is also limited as a whole, to the outbox's capacity.
+ * Each partition has a minimum share, so a topic with many partitions is also limited as a whole, to the outbox's capacity. For the same
+ * reason, a user with many topics is limited as a whole.
  */
 export class OutboxShares {
   readonly #outbox: Outbox
@@ -38,6 +44,23 @@ export class OutboxShares {
 
   acknowledged(target: PartitionId): void {
     this.#waitingSinceMs.delete(partitionKey(target))
+  }
+
+  /** Whether a user's pending records exceed the limit per user. Always false without shares per user. */
+  isUserFull(user: string | undefined): boolean {
+    const { limits, users } = this.#memory
+    if (user === undefined || (users.get(user)?.usedBytes ?? 0) <= limits.capacityBytes() * USER_CAPACITIES)
+      return false
+    return limits.userPercent(user) < 100
+  }
+
+  /** Whether a request would add to a backlog. Requests cannot be paused like timers, so they must not cause congestion. */
+  isBacklogged(target: PartitionId, user: string | undefined): boolean {
+    const capacityBytes = this.#memory.limits.capacityBytes()
+    return (
+      this.#memory.of(user).usedBytes > capacityBytes * REQUEST_USER_SHARE &&
+      this.#outbox.bytesOf(target) > capacityBytes * REQUEST_TARGET_SHARE
+    )
   }
 
   /** Whether a target or its topic is over its share and has stalled. */

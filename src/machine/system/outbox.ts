@@ -1,6 +1,6 @@
-import { ByteAccount } from '../../base/byte-account.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { StateMap } from '../state-map.ts'
+import { MemoryPool } from './memory-account.ts'
 import type { EffectsEvent, OwnEvent, TargetEvent } from './own-event.ts'
 import type { Effect, EffectRecord, PartitionId } from './system-machine.ts'
 
@@ -61,9 +61,9 @@ export class Outbox {
   /** null: there is none yet. */
   producerId: number | null = null
   readonly #targets = new StateMap<string, Target>()
-  readonly #memory: ByteAccount
+  readonly #memory: MemoryPool
 
-  constructor(memory = new ByteAccount(Number.POSITIVE_INFINITY)) {
+  constructor(memory = new MemoryPool()) {
     this.#memory = memory
   }
 
@@ -77,25 +77,27 @@ export class Outbox {
     return this.#targets.get(partitionKey(id))?.byteLength ?? 0
   }
 
-  /** The events that make records pending, one for each target. */
+  /** The events that make records pending, one for each target. The user of a target's first effect is charged for it. */
   eventsFor(effects: readonly Effect[], timestamp: number): EffectsEvent[] {
     const byTarget = new Map<string, EffectRecord[]>()
-    const targets: PartitionId[] = []
-    for (const { target, records } of effects) {
+    const firsts: Effect[] = []
+    for (const effect of effects) {
+      const { target, records } = effect
       const key = partitionKey(target)
       const known = byTarget.get(key)
       if (known !== undefined) known.push(...records)
       else if (records.length > 0) {
         byTarget.set(key, [...records])
-        targets.push(target)
+        firsts.push(effect)
       }
     }
-    return targets.map((target) => ({
+    return firsts.map(({ target, user }) => ({
       kind: 'effects',
       target,
       firstSequence: this.#targets.get(partitionKey(target))?.nextSequence ?? 0,
       timestamp,
       records: byTarget.get(partitionKey(target))!,
+      ...(user !== undefined && { user }),
     }))
   }
 
@@ -123,7 +125,7 @@ export class Outbox {
       case 'gone':
         for (const [key, target] of this.#targets.entries())
           if (target.id.topicId === event.topicId) {
-            this.#resize(target, -target.byteLength)
+            for (const effects of target.pending) this.#charge(target, effects, -1)
             // A checkpoint may be saying them just now.
             target.pending.length = 0
             this.#targets.delete(key)
@@ -257,12 +259,13 @@ export class Outbox {
     const at = indexOf(pending, event.firstSequence)
     if (pending[at]?.firstSequence === event.firstSequence) return
     pending.splice(at, 0, event)
-    this.#resize(target, bytesOf(event))
+    this.#charge(target, event, 1)
   }
 
-  #resize(target: Target, bytes: number): void {
+  #charge(target: Target, effects: EffectsEvent, sign: 1 | -1): void {
+    const bytes = sign * bytesOf(effects)
     target.byteLength += bytes
-    this.#memory.add(bytes)
+    this.#memory.of(effects.user).add(bytes)
   }
 
   #done(target: Target, sequence: number): void {
@@ -270,7 +273,7 @@ export class Outbox {
     let count = 0
     for (const effects of target.pending) {
       if (effects.firstSequence + effects.records.length - 1 > sequence) break
-      this.#resize(target, -bytesOf(effects))
+      this.#charge(target, effects, -1)
       count++
     }
     target.pending.splice(0, count)

@@ -19,6 +19,8 @@ export interface EffectsEvent {
   /** ms since 1970. */
   readonly timestamp: number
   readonly records: readonly EffectRecord[]
+  /** See `Effect.user`. */
+  readonly user?: string
 }
 
 /**
@@ -116,7 +118,7 @@ function fieldsOf(event: OwnEvent): unknown[] {
           ? [key, value]
           : [key, value, headers.map((header) => [header.key, header.value])],
       )
-      return [0, ...idOf(event.target), event.firstSequence, event.timestamp, records]
+      return [0, ...idOf(event.target), event.firstSequence, event.timestamp, records, event.user ?? null]
     }
     case 'done':
       return [1, ...idOf(event.target), event.sequence]
@@ -153,7 +155,15 @@ function eventOf(fields: unknown[]): OwnEvent | null {
   switch (fields[0]) {
     case 0: {
       const records = (fields[5] as PackedRecord[]).map(recordOf)
-      return { kind: 'effects', target: id(), firstSequence: number(3), timestamp: number(4), records }
+      const charged = typeof fields[6] === 'string' ? { user: fields[6] } : {}
+      return {
+        kind: 'effects',
+        target: id(),
+        firstSequence: number(3),
+        timestamp: number(4),
+        records,
+        ...charged,
+      }
     }
     case 1:
       return { kind: 'done', target: id(), sequence: number(3) }

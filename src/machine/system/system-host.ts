@@ -239,6 +239,7 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
     return beginWorker?.(machine, {
       submit: (command) => runtime.submit({ kind: 'command', command }) as Promise<Reply | Refused>,
       saturatedTopics: () => shares.saturatedTopics(),
+      isOutboxFull: (user) => shares.isUserFull(user),
       sourceTopics: guardedTopics(sourceTopics!, access),
       lookups: guardedLookups(lookups!, access),
       access,
@@ -271,7 +272,8 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
     const wrapped = caller === null || asked !== undefined ? null : shellCaller(caller)
     const under = fence === undefined ? {} : { fence: await this.#known(fence) }
     const by = principal === undefined ? {} : { principal }
-    const reply = await this.#host.submit(key, { kind: 'command', command, ...by, ...own, ...under }, wrapped)
+    const sent = { kind: 'command', command, ...by, ...own, ...under } as const
+    const reply = await this.#host.submit(key, sent, wrapped, queueOf(key, principal))
     if (isKeyRefusal(reply)) throw new ProblemError(keyProblem(reply))
     if (fence !== undefined && isFenceRefusal(reply)) throw new ProblemError(fenceProblem(reply))
     return reply as Reply | Refused
@@ -301,10 +303,10 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
   }
 
   /** Has a question answered by the machine that answers for `key`, from what is committed. */
-  async query(key: string, query: Query): Promise<Reply | Refused> {
+  async query(key: string, query: Query, principal?: string): Promise<Reply | Refused> {
     const unled = this.#unledOf(key)
     if (unled !== null) await this.#untilLed(unled)
-    return (await this.#host.query(key, { kind: 'query', query })) as Reply | Refused
+    return (await this.#host.query(key, { kind: 'query', query }, queueOf(key, principal))) as Reply | Refused
   }
 
   /** See MachineHost.lead. */
@@ -479,6 +481,11 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
     if (isRefused(replies))
       this.#options.environment.setTimer(TELL_AGAIN_MS, () => this.topicDeleted(topicId))
   }
+}
+
+/** The queue in which a request waits if it is forwarded. Requests without a user share one queue per key. */
+function queueOf(key: string, principal: string | undefined): string {
+  return principal === undefined ? `key ${key}` : `user ${principal}`
 }
 
 function shellCaller<Command>({ client, onClose, gone }: Caller<Command>): Caller<ShellCommand<Command>> {

@@ -41,6 +41,8 @@ export type RouteOf = (
 
 /** An effect of a decision: records for one partition, in order, each to be there exactly once. */
 export interface Effect {
+  /** The user whose share of the outbox holds the records: the owner of the definition. Absent for the service's own records. */
+  readonly user?: string | undefined
   readonly target: PartitionId
   readonly records: readonly EffectRecord[]
 }
@@ -63,8 +65,10 @@ export interface SystemNow extends Now {
    * events of the decision that answers it, also where it would else be in memory for a while.
    */
   isKept(ticket: number): boolean
-  /** Whether a target is unavailable and has filled its share of the outbox. Postpone or drop the work that would write to it. */
-  isBlocked(target: PartitionId): boolean
+  /** Whether a target, or the `Effect.user`, has filled its share of the outbox. Postpone or drop the work that would write to it. */
+  isBlocked(target: PartitionId, user?: string): boolean
+  /** Whether a user has filled its share of the outbox, whatever the target. */
+  isOutboxFull(user: string | undefined): boolean
   /** The offset before which the machine has taken all of a source; null: it has taken nothing yet. */
   positionOf(source: PartitionId): number | null
   /** The same for a whole topic, by its name; null: there is none. Goes through all sources. */

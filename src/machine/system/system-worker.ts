@@ -14,6 +14,8 @@ export interface WorkerSurroundings<Command, Reply> {
   submit(command: Command): Promise<Reply | Refused>
   /** The topics that have filled their share of the machine's outbox. Hold back records for them. */
   saturatedTopics(): ReadonlySet<Uuid>
+  /** Whether a user has filled its share of the outbox. Hold back that user's records. */
+  isOutboxFull(user: string | undefined): boolean
   readonly sourceTopics: SourceTopics
   readonly lookups: GuardedLookups
   readonly access: Pick<ServiceAccess, 'version' | 'denialOf' | 'mayWrite'>

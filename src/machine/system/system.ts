@@ -177,7 +177,7 @@ interface SystemFaces {
 const problem = problemsOf({ 'not-ready': { status: 503, title: 'Service unavailable' } })
 
 /** The client request behind a command: an `HttpRequest`, or `{ principal }` for a Redis or gRPC client. */
-type CommandOrigin = Pick<HttpRequest, 'principal' | 'idempotency' | 'fence'>
+export type CommandOrigin = Pick<HttpRequest, 'principal' | 'idempotency' | 'fence'>
 
 /**
  * The port of a system: all its faces (an API, HTTP) ask it by this. Where the broker does not host it yet, or any more,
@@ -217,9 +217,12 @@ export class SystemPort<Command, Reply, Query = never> {
     return this.#access.authorize(request, rights)
   }
 
-  /** Has a question answered by the machine that answers for `key`, from what is committed. */
-  query(key: string, query: Query): Promise<Reply | Refused> {
-    return this.#host?.query(key, query) ?? Promise.resolve({ refused: 'loading' })
+  /**
+   * Has a question answered by the machine that answers for `key`, from what is committed. Pass `request` if the query is
+   * expensive: when it is forwarded, it then delays only that user.
+   */
+  query(key: string, query: Query, request: CommandOrigin | null = null): Promise<Reply | Refused> {
+    return this.#host?.query(key, query, request?.principal.name) ?? Promise.resolve({ refused: 'loading' })
   }
 
   /** Resolves to true where it is sure that no command was ever decided, by any broker: there is no topic. The first command makes it. */
@@ -300,7 +303,7 @@ interface SystemAsked<Command, Reply, Query> {
     fence: Fence | undefined,
     principal: string | undefined,
   ): Promise<Reply | Refused>
-  query(key: string, query: Query): Promise<Reply | Refused>
+  query(key: string, query: Query, principal: string | undefined): Promise<Reply | Refused>
 }
 
 /** The surroundings that a system finds where it is hosted. */

@@ -50,7 +50,7 @@ export function recountRoute(port: Port): HttpRoute {
         if (running === request) running = null
       }
       request.aborted.addEventListener('abort', end)
-      const begun = await begin(port, namespace, name, prefix).catch((error: unknown) => {
+      const begun = await begin(port, namespace, name, prefix, request).catch((error: unknown) => {
         end()
         throw error
       })
@@ -67,8 +67,9 @@ async function begin(
   namespace: string,
   name: string | undefined,
   prefix: string,
+  request: HttpRequest,
 ): Promise<readonly DatedAccount[] | HttpAnswer> {
-  const names = name === undefined ? await namesIn(new Counters(port), namespace, prefix) : [name]
+  const names = name === undefined ? await namesIn(new Counters(port), namespace, prefix, request) : [name]
   if ('refused' in names) return refusedProblem(names)
   if (names.length > RECOUNT_MAX)
     return problem(
@@ -86,10 +87,11 @@ async function namesIn(
   counters: Counters,
   namespace: string,
   prefix: string,
+  request: HttpRequest,
 ): Promise<readonly string[] | Refused> {
   const names: string[] = []
   for (let isLast = false; !isLast && names.length <= RECOUNT_MAX; ) {
-    const page = await counters.page(namespace, prefix, names.at(-1) ?? '', PAGE_MAX)
+    const page = await counters.page(namespace, prefix, names.at(-1) ?? '', PAGE_MAX, request)
     if (isRefused(page)) return page
     for (const [name] of page) names.push(name)
     isLast = page.length < PAGE_MAX

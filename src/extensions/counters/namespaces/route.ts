@@ -63,11 +63,12 @@ function nameOf({ name }: ListedNamespace): string {
   return name
 }
 
-async function list(counters: Counters, { query, sees }: HttpRequest) {
+async function list(counters: Counters, request: HttpRequest) {
+  const { query, sees } = request
   const page = { prefix: query['prefix']!, after: query['cursor']!, limit: Number(query['limit']) }
   const found = await allowedPage(page, {
     read: async (asked) =>
-      cutPage(await counters.namespaces({ ...asked, limit: asked.limit + 1 }), asked.limit, nameOf),
+      cutPage(await counters.namespaces({ ...asked, limit: asked.limit + 1 }, request), asked.limit, nameOf),
     nameOf,
     isAllowed: (name) => sees('describe', 'counter', name),
   })

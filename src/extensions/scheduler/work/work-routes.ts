@@ -82,9 +82,10 @@ async function take(schedules: Schedules, request: HttpRequest): Promise<HttpAns
   const { environment } = schedules
   if (environment === null) return refusedProblem({ refused: 'loading' })
   const ask: Ask = { id: environment.randomBytes(ID_BYTES).toString('base64url'), worker, owner, leaseMs }
+  const { aborted, principal } = request
+  // With the same principal, a forwarded command cannot overtake the one that it withdraws.
   const leave = () =>
-    void schedules.submit({ kind: 'work', work: { kind: 'leave', worker, askId: ask.id } }, null)
-  const { aborted } = request
+    void schedules.submit({ kind: 'work', work: { kind: 'leave', worker, askId: ask.id } }, { principal })
   // A client with an Idempotency-Key comes back for the answer.
   if (request.idempotency === undefined) aborted.addEventListener('abort', leave)
   const reply = await schedules.submit({ kind: 'work', work: { kind: 'take', ask, waitMs } }, request)
@@ -125,7 +126,7 @@ async function workRefusal(
   const { may } = request
   const running = { operation: 'write', type: 'schedule', name: id } as const
   if (may(running.operation, running.type, id)) return null
-  const shown = await schedules.query({ kind: 'show', id })
+  const shown = await schedules.query({ kind: 'show', id }, request)
   if (isRefused(shown)) return refusedProblem(shown)
   const right = shown.kind === 'schedule' ? rightToWork(shown.state.schedule.definition.target) : null
   return right !== null && lackingOf(may, [right]) === null ? null : notAllowed(request, running)

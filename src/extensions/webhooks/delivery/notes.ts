@@ -25,8 +25,8 @@ interface NotePorts {
   /** The track of a webhook that has a cursor of this name by now. */
   trackOf(id: string, cursor: string): Track | undefined
   scans(): Iterable<SourceScans>
-  /** Returns a check of whether a topic's share of the outbox has room. The check returns null if the topic does not exist. */
-  acceptingTopics(): (name: string) => boolean | null
+  /** Returns a check of whether the outbox has room for a dead letter. The check returns null if its topic does not exist. */
+  acceptingTopics(): (letter: OwedLetter['letter']) => boolean | null
   /** There is room again. */
   onRoom(): void
   readonly environment: Environment
@@ -255,7 +255,7 @@ export class Notes {
       this.#changed.size + told.length + halts.size + failing.size + dropped.length + forgotten.length
     if (count > 0 || letters.length === 0) return count > 0
     const accepts = this.#ports.acceptingTopics()
-    return letters.some(({ letter }) => accepts(letter.topic) === true && this.#ports.mayWrite(letter))
+    return letters.some(({ letter }) => accepts(letter) === true && this.#ports.mayWrite(letter))
   }
 
   /** Takes what one command can note. Letters wait until their topics exist and accept them, and their owners may write to them. */
@@ -277,7 +277,7 @@ export class Notes {
         // Another user may have taken over the webhook.
         owed.letter = letterOf(track, owed.letter.record)
       }
-      const isAccepted = accepts(owed.letter.topic)
+      const isAccepted = accepts(owed.letter)
       const hasTopic = isAccepted === true && this.#ports.mayWrite(owed.letter)
       if (isAccepted === null) this.#ports.makeTopic(owed.letter.topic, owed.letter.owner)
       const withMove = owed.byteLength + (tracks.has(track) ? 0 : track.freshCount * OPEN_BYTES)

@@ -46,6 +46,7 @@ it.each<[string, SourceTopic | null, boolean, boolean]>([
   const configOf = () => topic && { isCounted: false, delayedTarget: null }
   const worker = new WebhookWorker(machine.book, {
     saturatedTopics: () => new Set(),
+    isOutboxFull: () => false,
     ...{ submit, environment, logger: silentLogger, sender: {} as never },
     keyring: new Keyring(),
     access: OPEN_ACCESS,

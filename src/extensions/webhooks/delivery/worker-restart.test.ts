@@ -50,6 +50,7 @@ function workerOf(
 ): WebhookWorker {
   return new WebhookWorker(book, {
     saturatedTopics: () => new Set(),
+    isOutboxFull: () => false,
     submit: () => new Promise(() => {}),
     access: OPEN_ACCESS,
     sourceTopics: {

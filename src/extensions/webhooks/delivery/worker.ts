@@ -95,9 +95,9 @@ export class WebhookWorker implements SystemWorker {
       mayWrite: ({ owner, topic }) => around.access.mayWrite(owner, topic),
       acceptingTopics: () => {
         const saturated = around.saturatedTopics()
-        return (name) => {
+        return ({ topic: name, owner }) => {
           const topic = sourceTopics.find(name)
-          return topic === null ? null : !saturated.has(topic.topicId)
+          return topic === null ? null : !saturated.has(topic.topicId) && !around.isOutboxFull(owner?.name)
         }
       },
       cursorOf: ({ outlet, name }) => book.get(outlet.id)?.cursors.get(name),
