@@ -36,6 +36,8 @@ const OPTIONS = {
   'log.scrub.interval.ms': '15000',
   'log.index.interval.bytes': '256',
   'log.cleaner.backoff.ms': '1000',
+  // With the default of 8, the few partitions of a simulated cluster would never wait for each other.
+  'replica.copy.partitions.max': '1',
   // A leader with a wrong clock must accept records, and must get the chance to expire state too early.
   'log.message.timestamp.after.max.ms': '9000000000',
   'offsets.retention.check.interval.ms': '10000',

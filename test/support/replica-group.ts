@@ -45,6 +45,8 @@ export class ReplicaGroup {
   sent: (message: Message) => void = () => {}
   /** The pace at which leaders send to followers that lag behind; null: there are no bounds. */
   pace: CopyPace | null = null
+  /** The replicas for which `ReplicaNetwork.isReached` returns false. */
+  readonly unreachable = new Set<ReplicaId>()
   readonly #voters: readonly ReplicaId[]
   readonly #config: Partial<LogConfig>
   #diskDelay: MemoryFileSystem['delay'] | null = null
@@ -75,6 +77,7 @@ export class ReplicaGroup {
     const paceNow = (): CopyPace | null => this.pace
     return {
       ...ALONE,
+      isReached: (replica) => !this.unreachable.has(replica),
       send: (_replica, message) => {
         this.messages.push(message)
         this.sent(message)

@@ -132,3 +132,40 @@ describe('a leader', () => {
     expect(first!.partition!.replica.highWatermark).toBe(120)
   })
 })
+
+describe('the only copy slot of a leader', () => {
+  /** Replica 3 never responds. It is fed first, and probed again twice a second, as heartbeats do. */
+  async function copyBesideSilentReplica(isReachable: boolean) {
+    const group = await ReplicaGroup.open(['1', '2'], ['3', '4'])
+    const [leader, , silent, healthy] = group.replicas
+    await group.elect(leader!)
+    group.pace = new CopyPace(leader!.environment)
+    group.pace.rules = rules(100 * MIB, false, 1)
+    const { consensus } = leader!.partition!.replica
+    group.stop(silent!, false)
+    consensus.feed(['3'])
+    for (let index = 0; index < 5; index++) group.produce(leader!, 'record')
+    await group.settle()
+    if (!isReachable) group.unreachable.add('3')
+    let wastedCount = 0
+    group.sent = ({ to, type }) => {
+      if (to === '3' && type === 'append') wastedCount++
+    }
+    consensus.unanswered('3')
+    consensus.feed(['3', '4'])
+    for (let beat = 0; beat < 20; beat++) {
+      await group.settle()
+      leader!.environment.advance(500)
+      consensus.unanswered('3')
+    }
+    return { endOffset: healthy!.partition!.log.endOffset, wastedCount }
+  }
+
+  it('is not kept by a follower that makes no progress', async () => {
+    expect(await copyBesideSilentReplica(true)).toMatchObject({ endOffset: 5 })
+  })
+
+  it('is not used for a replica whose disk was replaced', async () => {
+    expect(await copyBesideSilentReplica(false)).toEqual({ endOffset: 5, wastedCount: 0 })
+  })
+})

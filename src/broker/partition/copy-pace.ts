@@ -44,6 +44,8 @@ export class Copy {
   readonly again: () => void
   /** Bytes by which the log has grown since the copy began, and that were not sent. */
   grownBytes = 0
+  /** The offset at which the last message began; -1 if none was sent since the copy got its slot. */
+  sentOffset = -1
   #logBytes: number
 
   constructor(
@@ -118,6 +120,15 @@ export class CopyPace {
     copy.grownBytes = 0
     this.#waiting.delete(copy)
     if (this.#placed.delete(copy) && this.#waiting.size > 0) this.#lookIn(0)
+  }
+
+  /** Moves a copy that makes no progress behind the waiting ones, so that it cannot keep its slot forever. */
+  requeue(copy: Copy): void {
+    copy.sentOffset = -1
+    if (this.#waiting.size === 0 || !this.#placed.delete(copy)) return
+    this.#waiting.delete(copy)
+    this.#waiting.add(copy)
+    this.#lookIn(0)
   }
 
   /** Whether the copy has a place, or gets one. */

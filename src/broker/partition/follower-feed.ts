@@ -23,6 +23,12 @@ const RETRY_MS = 1000
 const POOLED_BYTES_MAX = 16 * 1024 * 1024
 const pool = new BufferPool(POOLED_BYTES_MAX)
 
+/** See ReplicaNetwork. */
+interface FeedNetwork {
+  readonly pace: CopyPace | null
+  isReached(replica: ReplicaId): boolean
+}
+
 /** Entries that were read for all followers that are to be sent them next, which many are at a time. */
 class SharedRead {
   readonly followers: ReplicaId[] = []
@@ -66,7 +72,7 @@ export class FollowerFeed {
   readonly #log: Log
   readonly #environment: Environment
   readonly #readFailed: (error: unknown) => void
-  readonly #network: { readonly pace: CopyPace | null }
+  readonly #network: FeedNetwork
   readonly #mayWait: (follower: ReplicaId) => boolean
   readonly #call: (send: (group: RaftGroup) => void) => void
   /** Followers for whom a file is being read, or is to be read again, in the term that is led. */
@@ -83,8 +89,7 @@ export class FollowerFeed {
       readonly log: Log
       readonly environment: Environment
       readonly readFailed: (error: unknown) => void
-      /** See ReplicaNetwork. */
-      readonly network: { readonly pace: CopyPace | null }
+      readonly network: FeedNetwork
       /** Whether nobody waits for what a follower lacks. */
       readonly mayWait: (follower: ReplicaId) => boolean
     },
@@ -153,6 +158,12 @@ export class FollowerFeed {
       if (copy !== undefined) this.#endCopy(follower)
       return true
     }
+    // A replica on a replaced disk stays a voter until its successor has caught up, and must not delay that.
+    if (!this.#network.isReached(follower)) {
+      if (copy !== undefined) this.#endCopy(follower)
+      return false
+    }
+    if (copy?.sentOffset === next.offset) pace.requeue(copy)
     const begun =
       copy ?? new Copy({ topicId, partition, follower }, sizeBytes, () => this.#goOn(follower, begun))
     if (copy === undefined) this.#copies.set(follower, begun)
@@ -217,7 +228,10 @@ export class FollowerFeed {
   #sendEntries(group: RaftGroup, follower: ReplicaId, next: LogPosition, entries: readonly Entry[]): void {
     if (entries.length === 0 && comparePositions(next, this.#log.replica.position()) < 0) return
     const copy = this.#copies.get(follower)
-    if (copy !== undefined) this.#network.pace?.sent(copy, entriesBytes(entries))
+    if (copy !== undefined) {
+      copy.sentOffset = next.offset
+      this.#network.pace?.sent(copy, entriesBytes(entries))
+    }
     group.sendEntries(follower, next, entries)
   }
 
