@@ -4,6 +4,7 @@ import {
   flush,
   kept,
   lastOfKeys,
+  NOW_MS,
   type Opened,
   openCompacted,
 } from '../../../test/support/compacted-log.ts'
@@ -91,4 +92,38 @@ describe('whatever operation of a compaction fails', () => {
       })
     }
   }
+})
+
+describe('a compaction that removes an abort marker, fails and is repeated', () => {
+  /** The marker is due for removal, and a committed transaction of the same producer follows it. */
+  async function withExpiredMarker(): Promise<Opened> {
+    const opened = await openCompacted()
+    const { log, producers } = opened
+    const writer: Writer = { producerId: 9, sequence: 0, isTransactional: true }
+    for (const value of ['aborted', 'committed']) {
+      appendKeyed(log, producers, [{ key: value, value }], { writer })
+      appendMarker(log, producers, writer, value === 'committed')
+    }
+    for (let pass = 0; pass < 3; pass++) {
+      fill(opened, 8, 1)
+      await flush(opened)
+      if (pass < 2) await compact(log, producers, { ...kept(opened), nowMs: NOW_MS - 60_000 })
+    }
+    await settled()
+    return opened
+  }
+
+  it('hides no committed record after a restart', async () => {
+    const kinds = await compactUntil(await withExpiredMarker(), Number.POSITIVE_INFINITY, 'no-descriptors')
+    for (const [failing, kind] of kinds.entries()) {
+      if (kind !== 'open') continue
+      const opened = await withExpiredMarker()
+      await compactUntil(opened, failing, 'no-descriptors')
+      await compact(opened.log, opened.producers, kept(opened))
+      expect(opened.log.abortedBetween(0, opened.log.endOffset)).toEqual([])
+      await opened.directory.close()
+      const { log } = await openCompacted(opened.fileSystem)
+      expect((await readCommitted(log))[0]).toMatchObject({ value: 'committed' })
+    }
+  })
 })

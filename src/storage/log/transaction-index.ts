@@ -279,7 +279,9 @@ export class TransactionIndex {
     const persistedCount = this.#persistedCount
     const start = this.#indexOf(baseOffset)
     const end = this.#indexOf(endOffset)
-    if (start === end) return Promise.resolve()
+    // After a failed merge, the file still has entries that are no longer in memory. An entry that outlived its marker
+    // would make consumers discard all later transactions of its producer.
+    if (start === end && this.#checksums?.txnIndexCrc(baseOffset) === 0) return Promise.resolve()
     let kept = start
     let marker = 0
     for (let index = start; index < end; index++) {
