@@ -123,7 +123,7 @@ export class Locks {
       )
       const denial = revokedAccess(request, { operation: 'write', type: 'lock', name: ask.name })
       if (denial !== null) {
-        this.#withdrawalsOf(ask.name, environment).add(ask)
+        this.#withdrawalsOf(ask.name, environment).add(ask, request.principal)
         throw new ProblemError(denial)
       }
       const isOver = isRefused(reply) ? leftMs === 0 : reply.kind !== 'waiting'

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { promisesSettled } from '../../../test/support/turns.ts'
 import { WaitingRoomRig } from '../../../test/support/waiting-rooms.ts'
+import { ANONYMOUS } from '../../base/access.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { locks } from './system.ts'
 import { Withdrawals } from './withdrawals.ts'
@@ -40,7 +41,7 @@ it('only the oldest withdrawal is retried during an outage, and all are sent aft
   }, environment)
   const ids = ['1', '2', '3']
   for (const id of ids)
-    withdrawals.add({ name: id, id, owner: '', data: '', limit: 1, ttlMs: 1_000, delayMs: 0 })
+    withdrawals.add({ name: id, id, owner: '', data: '', limit: 1, ttlMs: 1_000, delayMs: 0 }, ANONYMOUS)
   const retry = async () => {
     await promisesSettled()
     sent = []

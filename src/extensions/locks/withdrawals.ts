@@ -1,4 +1,4 @@
-import { ANONYMOUS, type Principal } from '../../base/access.ts'
+import type { Principal } from '../../base/access.ts'
 import type { Environment } from '../../base/environment.ts'
 import { isRefused, type Refused } from '../../machine/answers.ts'
 import type { Ask, LockCommand, LockReply } from './lock-command.ts'
@@ -43,7 +43,7 @@ export class Withdrawals {
     this.#environment = environment
   }
 
-  add({ name, id, ttlMs, delayMs }: Ask, principal = ANONYMOUS): void {
+  add({ name, id, ttlMs, delayMs }: Ask, principal: Principal): void {
     if (this.#pending.size >= PENDING_MAX || this.#pending.has(id)) return
     const withdrawal = {
       name,
