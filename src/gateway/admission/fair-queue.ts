@@ -64,6 +64,11 @@ export class FairQueue {
     return this.#isRunning
   }
 
+  /** Whether a job that is submitted now would wait for other jobs. */
+  get hasBacklog(): boolean {
+    return this.#first !== null
+  }
+
   /** Calls `run` in a slice of this queue, after all jobs that were submitted before. `run` must not throw. */
   submit(units: number, run: () => void): void {
     const job = { units, run, next: null }

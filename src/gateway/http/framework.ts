@@ -7,7 +7,7 @@ import {
   fastify,
 } from 'fastify'
 import { ProblemError } from '../../base/http-problem.ts'
-import type { HttpAnswer, HttpRoute } from '../../base/http-route.ts'
+import type { HttpAnswer, HttpRequest, HttpRoute } from '../../base/http-route.ts'
 import type { Logger } from '../../base/logger.ts'
 import { plainHost } from '../../base/plain-host.ts'
 import { rightsOf, sightOf } from '../../base/rights.ts'
@@ -256,27 +256,44 @@ function answer(
   }
   const idempotency = idempotencyOf(route, request, caller.principal)
   const fence = fenceOf(route, request.headers)
-  const asked = {
-    ...caller,
-    may: rightsOf(entrance.entry.authorizer, caller),
-    get sees() {
-      return sightOf(entrance.entry.authorizer, caller)
-    },
+  const { authorizer } = entrance.entry
+  const routed = {
+    principal: caller.principal,
+    clientHost: caller.clientHost,
+    may: rightsOf(authorizer, caller),
+    sees: sightOf(authorizer, caller),
     parameters: texts(request.params as object),
     query: texts(request.query as object),
     body: request.body,
     traffic: exchange.connection.slot.account,
     flushed: () => flushed(exchange),
     headers: request.headers as Record<string, string>,
-    ...(idempotency === null ? {} : { idempotency }),
-    ...(fence === null ? {} : { fence }),
-    // Few routes look at it, and it would be a tenth of the cost of those that don't.
-    get aborted() {
-      gone ??= closedSignal(reply.raw)
-      return gone
-    },
+    createSignal: () => (gone ??= closedSignal(reply.raw)),
+    ...(idempotency === null ? null : { idempotency }),
+    ...(fence === null ? null : { fence }),
   }
-  return serve(route, asked, logger)
+  return serve(route, withLazySignal(routed), logger)
+}
+
+interface SignalSource {
+  createSignal(): AbortSignal
+}
+
+const LAZY_SIGNAL = {
+  enumerable: true,
+  get(this: SignalSource): AbortSignal {
+    return this.createSignal()
+  },
+}
+
+/**
+ * Adds `aborted`, which few routes read and which is expensive to create. All requests share one getter: V8 allocates the
+ * getters of an object literal in the old generation, where they would keep each request alive until a full collection.
+ */
+function withLazySignal<Request extends SignalSource>(
+  request: Request,
+): Request & Pick<HttpRequest, 'aborted'> {
+  return Object.defineProperty(request, 'aborted', LAZY_SIGNAL) as Request & Pick<HttpRequest, 'aborted'>
 }
 
 async function flushed({ connection, response }: HttpExchange): Promise<void> {

@@ -43,6 +43,10 @@ export class HttpConnection {
   /** The number of exchanges at the end of `unanswered` that are not in a queue yet. */
   #unqueuedCount = 0
   #isStarting = false
+  /** Input that waits in the user's queue before it is parsed. null stands for the end of the input. */
+  readonly #unparsed: (Buffer | null)[] = []
+  /** Whether input is being parsed in a time slice that also covers the start of one request. */
+  #hasSlice = false
   #idleSince = ++idleSequence
 
   /** `start` is called in a time slice of the user. It must call `started`, now or later. */
@@ -52,8 +56,44 @@ export class HttpConnection {
     this.slot = slot
     slot.close = () => socket.destroy()
     // A client that is still sending its request may never finish it.
-    slot.idleSince = () => (this.unanswered.some(({ request }) => request.complete) ? null : this.#idleSince)
+    slot.idleSince = () => (this.#isBusy ? null : this.#idleSince)
     socket.once('close', () => this.#closed())
+    const push = socket.push.bind(socket)
+    socket.push = (chunk: Buffer | null) => this.#arrived(chunk, push)
+  }
+
+  get #isBusy(): boolean {
+    return this.#unparsed.length > 0 || this.unanswered.some(({ request }) => request.complete)
+  }
+
+  /**
+   * Holds input back while the user's queue has a backlog. Parsing then counts toward the user's time, and the objects of
+   * a request are not alive while it waits. Returns whether Node may read more, as `Readable.push` does.
+   */
+  #arrived(chunk: Buffer | null, push: Socket['push']): boolean {
+    const { slot } = this
+    const { queue } = slot.account
+    const bytes = chunk?.length ?? 0
+    const isFirst = this.#unparsed.length === 0
+    if (isFirst && (chunk === null || !queue.hasBacklog)) return push(chunk)
+    if (!slot.fits(bytes)) {
+      // `receive` rejects the request.
+      this.#parse(push, false)
+      return push(chunk)
+    }
+    this.#unparsed.push(chunk)
+    slot.add(bytes)
+    if (isFirst) queue.submit(REQUEST_UNITS + bytes / UNIT_BYTES, () => this.#parse(push, true))
+    return isFirst && this.#socket.readableLength === 0
+  }
+
+  #parse(push: Socket['push'], hasSlice: boolean): void {
+    this.#hasSlice = hasSlice
+    for (const chunk of this.#unparsed.splice(0)) {
+      this.slot.add(-(chunk?.length ?? 0))
+      if (!this.#socket.destroyed) push(chunk)
+    }
+    this.#hasSlice = false
   }
 
   /** Queues a request whose headers have arrived. Closes the connection if pipelined requests exceed a limit. */
@@ -124,9 +164,15 @@ export class HttpConnection {
     const { authorization = exchange.request.headers.authorization } = this
     const sender =
       authorization === exchange.request.headers.authorization ? account : endpoint.unauthenticated
-    sender.queue.submit(REQUEST_UNITS + (sender.user === null ? 0 : exchange.bodyBytes / UNIT_BYTES), () => {
-      if (!this.#socket.destroyed) this.#start(exchange)
-    })
+    const bodyUnits = sender.user === null ? 0 : exchange.bodyBytes / UNIT_BYTES
+    if (this.#hasSlice && sender.queue.isRunning) {
+      this.#hasSlice = false
+      sender.queue.spend(bodyUnits)
+      this.#start(exchange)
+    } else
+      sender.queue.submit(REQUEST_UNITS + bodyUnits, () => {
+        if (!this.#socket.destroyed) this.#start(exchange)
+      })
   }
 
   #answered(exchange: HttpExchange): void {
