@@ -122,7 +122,8 @@ function undoName(directory: string, change: Change): void {
   if (change.kind === 'C') fs.rmSync(from, { force: true })
   if (change.kind === 'R' && fs.existsSync(to)) fs.renameSync(to, from)
   if (change.kind === 'R' && isLost) fs.linkSync(kept, to)
-  if (change.kind === 'U' && isLost) fs.linkSync(kept, from)
+  // A file cannot return if the removal of its directory was synced.
+  if (change.kind === 'U' && isLost && fs.existsSync(dirname(from))) fs.linkSync(kept, from)
   if (change.kind === 'X') fs.mkdirSync(from, { recursive: true })
   // One that has files whose names were synced stays.
   if (change.kind === 'M' && fs.existsSync(from) && fs.readdirSync(from).length === 0) fs.rmdirSync(from)
