@@ -36,7 +36,7 @@ class Loop extends ManualEnvironment {
 test("a request runs in the next turn, however long another user's backlog is", () => {
   const loop = new Loop()
   loop.flood(0.25)
-  expect(Math.max(...loop.turns(20))).toBeLessThan(3)
+  expect(Math.max(...loop.turns(20))).toBeLessThan(1.5)
   let hasRun = false
   new FairQueue(loop.scheduler, () => 0).submit(REQUEST_UNITS, () => {
     hasRun = true
@@ -67,7 +67,7 @@ test('a quota suspends the queue for the time that it returns', () => {
 test('turns are short while connections are being accepted', () => {
   const loop = new Loop()
   loop.flood(0.125)
-  expect(loop.turns(20).at(-1)).toBeGreaterThan(1.5)
+  expect(loop.turns(20).at(-1)).toBeGreaterThan(0.75)
   const accept = () => {
     loop.scheduler.acceptedCount++
     loop.advance(0.125)
@@ -88,4 +88,31 @@ test('one slow request does not delay the next request of a user who was idle', 
     loop.turns(1)
   }
   expect(count).toBe(3)
+})
+
+test('a run of small, expensive requests after large, cheap ones does not make a long turn', () => {
+  const loop = new Loop()
+  const queue = new FairQueue(loop.scheduler, () => 0)
+  for (let count = 0; count < 20; count++) queue.submit(400, () => loop.advance(0.5))
+  for (let count = 0; count < 50; count++) queue.submit(REQUEST_UNITS, () => loop.advance(2))
+  expect(Math.max(...loop.turns(200))).toBeLessThan(10)
+})
+
+test('a user who sends little can use saved time beyond its share of a turn', () => {
+  const loop = new Loop()
+  for (let count = 0; count < 3; count++) loop.flood(0.25)
+  const queue = new FairQueue(loop.scheduler, () => 0)
+  let count = 0
+  const submit = () =>
+    queue.submit(REQUEST_UNITS, () => {
+      loop.advance(0.25)
+      count++
+    })
+  for (let warmUp = 0; warmUp < 3; warmUp++) {
+    submit()
+    loop.turns(20)
+  }
+  for (let burst = 0; burst < 4; burst++) submit()
+  loop.turns(1)
+  expect(count).toBe(7)
 })

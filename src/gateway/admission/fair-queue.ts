@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 
 /** The time in each turn of the event loop that all active queues share. */
-const TURN_MS = 2
+const TURN_MS = 1
 /** The work that all active queues may start in one turn, however cheap their earlier work was. */
 const TURN_UNITS = 1_000
 /** A longer slice was probably a garbage collection or a module load, and is not held against the queue. */
@@ -10,6 +10,8 @@ const DEBT_MS_MAX = 20
 const SAVED_MS_MAX = 20
 /** The estimate of the time per unit rises at once, and falls by at most this factor per slice. */
 const DECAY = 0.7
+/** The jobs that a slice may always start, if it has the units for them. */
+const JOBS_MIN = 4
 
 /** Work is estimated in units. One unit is a small Redis command, or this many bytes of a request or response. */
 export const UNIT_BYTES = 256
@@ -44,6 +46,8 @@ export class FairQueue {
   #creditMs = 0
   #msPerUnit = TURN_MS / TURN_UNITS
   #unitsLeft = 0
+  /** Twice the jobs of the last slice. Units say little about a new kind of request, so their number must grow slowly. */
+  #jobsMax = JOBS_MIN
   #usedUnits = 0
   #usedMs = 0
   #startedMs = 0
@@ -110,13 +114,17 @@ export class FairQueue {
   readonly #startSlice = (): void => {
     this.#startedMs = this.#scheduler.environment.monotonicMs()
     this.#isRunning = true
+    let jobCount = 0
     for (let job = this.#first; job !== null && this.#unitsLeft > 0; job = this.#first) {
+      if (jobCount === this.#jobsMax) break
+      jobCount++
       this.#first = job.next
       job.next = null
       if (this.#first === null) this.#last = null
       this.spend(job.units)
       job.run()
     }
+    if (jobCount > 0) this.#jobsMax = Math.max(JOBS_MIN, 2 * jobCount)
   }
 
   readonly #endSlice = (): void => {
@@ -141,7 +149,8 @@ export class FairQueue {
     // libuv accepts one connection per turn. Turns must be short while clients connect, or a fleet would need minutes.
     const turnMs = acceptedCount === this.#acceptedCount ? TURN_MS : Math.min(TURN_MS, outsideMs / 2)
     this.#acceptedCount = acceptedCount
-    const sliceMs = Math.max(turnMs / activeCount, Number.EPSILON)
+    // Only a queue with saved time can use more than its share of a turn.
+    const sliceMs = Math.max(turnMs, Number.EPSILON)
     const earnedMs = Math.max(TURN_MS, this.#first === null ? outsideMs / 2 : 0) / activeCount
     this.#creditMs = Math.min(SAVED_MS_MAX, Math.max(-DEBT_MS_MAX, this.#creditMs - usedMs) + earnedMs)
     const units = Math.min(Math.min(this.#creditMs, sliceMs) / this.#msPerUnit, TURN_UNITS / activeCount)
