@@ -1,11 +1,11 @@
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { startBroker } from '../support/broker-process.ts'
 import { outcomeOf } from '../support/child.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { basic, peakMemoryMib, startSecuredBroker } from './secured-broker.ts'
+import { basic, cpuMsOf, peakMemoryMib, startSecuredBroker } from './secured-broker.ts'
 
 /** Compares the rate of HTTP limit checks over many keep-alive connections with the rate over 50. Needs wrk. */
 const { values } = parseArgs({
@@ -53,18 +53,13 @@ const script = join(directory, 'check.lua')
 await writeFile(script, SCRIPT)
 const broker = await start()
 
-/** The CPU time of the broker's event loop. */
-async function brokerCpuUs(): Promise<number> {
-  return Number.parseInt(await readFile(`/proc/${broker.pid}/schedstat`, 'latin1'), 10) / 1e3
-}
-
 async function wrk(connections: string, seconds: number) {
   const args = ['-t1', `-c${connections}`, `-d${seconds}s`, '--latency', '-s', script]
   const url = `${broker.url}/v1/limit-checks?domain=${USER}`
-  const startUs = await brokerCpuUs()
+  const startMs = cpuMsOf(broker.pid)
   const { stdout, stderr } = await outcomeOf('wrk', [...args, url], { timeoutMs: (seconds + 60) * 1000 })
   const rate = Number(/Requests\/sec:\s+([\d.]+)/.exec(stdout)?.[1])
-  const eachUs = ((await brokerCpuUs()) - startUs) / Number(/(\d+) requests in/.exec(stdout)?.[1])
+  const eachUs = (1000 * (cpuMsOf(broker.pid) - startMs)) / Number(/(\d+) requests in/.exec(stdout)?.[1])
   return {
     report: `${stdout}${stderr}CPU time per request: ${eachUs.toFixed(0)} µs\n`,
     rate,

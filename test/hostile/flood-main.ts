@@ -1,12 +1,11 @@
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { Child } from '../support/child.ts'
 import { builtFile } from '../support/package-root.ts'
 import { percentile } from '../support/statistics.ts'
 import { sleep } from '../support/turns.ts'
 import { checkByGrpc, openGrpc, openTls } from './endpoint-clients.ts'
-import { httpOf, type Ports, peakMemoryMib, startSecuredBroker } from './secured-broker.ts'
+import { cpuMsOf, httpOf, type Ports, peakMemoryMib, startSecuredBroker } from './secured-broker.ts'
 
 /** Measures the latency of one user while another floods every service. No quota is set. */
 const { values } = parseArgs({
@@ -59,20 +58,15 @@ async function probesOf(ports: Ports): Promise<Readonly<Record<string, Probe>>> 
   }
 }
 
-/** The CPU time of the broker's event loop. Unlike the clock, it leaves out other processes on the machine. */
-function brokerCpuMs(): number {
-  return Number.parseInt(readFileSync(`/proc/${broker.pid}/schedstat`, 'latin1'), 10) / 1e6
-}
-
 async function measure(probe: Probe, seconds: number) {
   const latenciesMs: number[] = []
   const cpuMs: number[] = []
   let errors = 0
   for (const endMs = performance.now() + seconds * 1000; performance.now() < endMs; await sleep(PAUSE_MS)) {
-    const [startCpuMs, startMs] = [brokerCpuMs(), performance.now()]
+    const [startCpuMs, startMs] = [cpuMsOf(broker.pid), performance.now()]
     if (!(await probe().catch(() => false))) errors++
     latenciesMs.push(performance.now() - startMs)
-    cpuMs.push(brokerCpuMs() - startCpuMs)
+    cpuMs.push(cpuMsOf(broker.pid) - startCpuMs)
   }
   const ms = (share: number, of = latenciesMs): number => Number(percentile(of, share).toFixed(1))
   return {

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { Agent, request } from 'node:https'
 import { tmpdir } from 'node:os'
@@ -19,8 +20,9 @@ export interface Ports {
 type Http = (method: string, path: string, body?: unknown) => Promise<readonly [number, string]>
 
 /** A broker process with TLS, authentication and ACLs on all listeners. */
-interface SecuredBroker {
+export interface SecuredBroker {
   readonly ports: Ports
+  readonly kafkaPort: number
   readonly pid: number
   stop(): Promise<void>
 }
@@ -53,11 +55,20 @@ export async function peakMemoryMib(pid: number): Promise<number> {
   )
 }
 
+/** The CPU time of a process's main thread, in ms. Unlike the clock, it leaves out other processes. Linux only. */
+export function cpuMsOf(pid: number): number {
+  return Number.parseInt(readFileSync(`/proc/${pid}/schedstat`, 'latin1'), 10) / 1e6
+}
+
 /**
  * Starts the broker. Each user has all permissions on the resources that start with its name, and has a topic and a
- * rate limit domain of that name. The domain has the limit `api`. The user `admin` is a super user.
+ * rate limit domain of that name. The domain has the limit `api`. The user `admin` is a super user. `overrides` are
+ * broker configs.
  */
-export async function startSecuredBroker(users: readonly string[]): Promise<SecuredBroker> {
+export async function startSecuredBroker(
+  users: readonly string[],
+  overrides: Readonly<Record<string, string>> = {},
+): Promise<SecuredBroker> {
   const directory = await mkdtemp(join(tmpdir(), 'millrace-flood-'))
   await run(process.execPath, [builtFile('bin/millrace.cjs'), 'security', 'init', '--dir', directory])
   const [http, redis, grpc] = (await freePorts(3)) as [number, number, number]
@@ -67,6 +78,8 @@ export async function startSecuredBroker(users: readonly string[]): Promise<Secu
     'advertised.listeners': 'SASL_SSL://localhost:0',
     'listener.security.protocol.map': 'SASL_SSL:SASL_SSL,HTTP:SASL_SSL,RESP:SASL_SSL,RLS:SASL_SSL',
     'listener.name.rls.ssl.client.auth': 'none',
+    'listener.name.sasl_ssl.plain.sasl.jaas.config': `x required ${passwords};`,
+    ...overrides,
   }
   for (const [name, port] of Object.entries({ http, resp: redis, rls: grpc })) {
     settings[`${name}.listener`] = `127.0.0.1:${port}`
@@ -78,22 +91,23 @@ export async function startSecuredBroker(users: readonly string[]): Promise<Secu
     await rm(directory, { recursive: true, force: true })
   }
   try {
-    for (const user of users) await setUp(httpOf(http, 'admin'), user)
+    for (const user of users)
+      await setUp(httpOf(http, 'admin'), user, overrides['authorizer.class.name'] !== '')
   } catch (error) {
     await stop()
     throw error
   }
-  return { ports: { http, redis, grpc }, pid: broker.pid, stop }
+  return { ports: { http, redis, grpc }, kafkaPort: broker.port, pid: broker.pid, stop }
 }
 
-async function setUp(admin: Http, name: string): Promise<void> {
+async function setUp(admin: Http, name: string, hasAcls: boolean): Promise<void> {
   const rule = { principal: `User:${name}`, operation: 'all', name, pattern: 'prefixed' }
   const calls = [
     ['POST', '/v1/access/rules', { rules: RESOURCE_TYPES.map((type) => ({ ...rule, type })) }],
     ['PUT', `/v1/limits/api?domain=${name}`, { limit: 1e9, window: '1s', match: { key: '*' } }],
     ['POST', `/v1/topics/${name}/records`, { value: 'first' }],
   ] as const
-  for (const [method, path, body] of calls) {
+  for (const [method, path, body] of hasAcls ? calls : calls.slice(1)) {
     const [status, received] = await admin(method, path, body)
     if (status >= 300) throw new Error(`${method} ${path} failed: ${received}`)
   }
