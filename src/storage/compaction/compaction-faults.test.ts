@@ -127,3 +127,28 @@ describe('a compaction that removes an abort marker, fails and is repeated', () 
     }
   })
 })
+
+it('ignores the index entries that an interrupted compaction copied from a later segment', async () => {
+  const opened = await openCompacted()
+  const { log, producers, fileSystem } = opened
+  const writer: Writer = { producerId: 9, sequence: 0, isTransactional: true }
+  appendKeyed(log, producers, [{ key: 'first', value: 'x'.repeat(300) }])
+  for (const value of ['aborted', 'committed']) {
+    appendKeyed(log, producers, [{ key: value, value }], { writer })
+    appendMarker(log, producers, writer, value === 'committed')
+  }
+  fill(opened, 8, 1)
+  await flush(opened)
+  await settled()
+  // The index of the first two segments is merged, but they are never swapped. Later runs group them differently.
+  await log.batches.aborted.merge(0, log.batches.segments.list[2]!.baseOffset, [])
+  for (let pass = 0; pass < 3; pass++) {
+    await compact(log, producers, { ...kept(opened), nowMs: NOW_MS + pass * 60_000 })
+    fill(opened, 8, 1)
+    await flush(opened)
+  }
+  expect(log.abortedBetween(0, log.endOffset)).toEqual([])
+  await opened.directory.close()
+  const records = await readCommitted((await openCompacted(fileSystem)).log)
+  expect(records[1]).toMatchObject({ value: 'committed' })
+})

@@ -1,12 +1,11 @@
 import { batchBytes } from '../../protocol/record-batch.ts'
-import { offsetOfName } from '../files/file-names.ts'
 import { unlessLack } from '../files/storage-error.ts'
 import { walkVerifiedOutlines } from './batch-walk.ts'
 import type { LogBatches } from './log-batches.ts'
 import type { LogHooks } from './log-context.ts'
 import { replayBatches } from './log-replay.ts'
 import { LogSnapshots } from './log-snapshots.ts'
-import { type AbortedTransaction, TRANSACTION_INDEX_SUFFIX } from './transaction-index.ts'
+import type { AbortedTransaction } from './transaction-index.ts'
 
 /**
  * Restores the producer state and the aborted transactions of a log: loads the newest usable snapshot, and replays the
@@ -22,10 +21,7 @@ export async function restoreState(batches: LogBatches, names: readonly string[]
   const verifiedEnd = await aborted.verify(baseOffsets, names, lastGapEnd(batches))
   const usable = { offsetMin: batches.purgedEnd, offsetMax: verifiedEnd }
   const from = await snapshots.restore(baseOffsets[0]!, writtenEndOffset, names, usable)
-  // The index of a segment that no longer exists was not verified.
-  const existing = new Set<number | null>(baseOffsets)
-  const indexNames = names.filter((name) => existing.has(offsetOfName(name, TRANSACTION_INDEX_SUFFIX)))
-  await aborted.load(batches.startOffset, from, indexNames)
+  await aborted.load(batches.startOffset, from, baseOffsets, names)
   const visit = (buffer: Buffer, position: number): void => {
     snapshots.bytesSince += batchBytes(buffer, position)
     const found = snapshots.hooks.visit(buffer, position)

@@ -171,19 +171,29 @@ export class TransactionIndex {
 
   /**
    * Reads the files of a log that starts at `startOffset`, up to before `endOffset`: that of the snapshot that was restored,
-   * since below it they are whole. `names` are those in the directory, null where they are to be asked for.
+   * since below it they are whole. `baseOffsets` are those of the log's segments, and `names` lists the directory.
    */
-  async load(startOffset: number, endOffset: number, names: readonly string[] | null = null): Promise<void> {
+  async load(
+    startOffset: number,
+    endOffset: number,
+    baseOffsets: readonly number[] | null = null,
+    names: readonly string[] | null = null,
+  ): Promise<void> {
     this.#entries.length = 0
     this.#persistedCount = 0
     this.#tail = noTail()
+    const nextBases = new Map(baseOffsets?.map((baseOffset, index) => [baseOffset, baseOffsets[index + 1]]))
     for (const name of names ?? (await this.#fileSystem.list(this.#directory))) {
       const baseOffset = offsetOfName(name, TRANSACTION_INDEX_SUFFIX)
       if (baseOffset === null || (baseOffset >= endOffset && this.#stale.has(baseOffset))) continue
+      // The index of a segment that no longer exists was not verified.
+      if (baseOffsets !== null && !nextBases.has(baseOffset)) continue
       if (this.#unverified.includes(baseOffset)) continue
       const file = await this.#fileSystem.open(`${this.#directory}/${name}`, 'read')
       try {
-        const length = await this.#loadFile(file, baseOffset, startOffset, endOffset)
+        // An interrupted `merge` leaves copies of later segments' entries, which would outlive their markers.
+        const fileEnd = Math.min(endOffset, nextBases.get(baseOffset) ?? endOffset)
+        const length = await this.#loadFile(file, baseOffset, startOffset, fileEnd)
         const isWhole = length === (await file.byteLength())
         this.#tail = isWhole ? { baseOffset, byteLength: length } : noTail()
         if (!isWhole) this.#stale.add(baseOffset)
