@@ -20,8 +20,7 @@ beforeAll(async () => {
 })
 
 /** A port behind a gate. Whoever comes in is told its user, and hears its own words. */
-async function startGate(values: Partial<TlsOptionValues>) {
-  const environment = new ManualEnvironment()
+async function startGate(values: Partial<TlsOptionValues>, environment = new ManualEnvironment()) {
   const { logger, lines } = keptLog('info')
   const gate = await TlsGate.open({ name: 'SSL', options: tlsOptions(values), environment, logger })
   const clients: (EncryptedClient | null)[] = []
@@ -147,6 +146,18 @@ it('resumes a session, with the user', async () => {
   const again = await dial({ ...clientCertificate(material.alice), session })
   expect(again.isSessionReused()).toBe(true)
   expect(await wordsOf(again)).toBe('alice;')
+})
+
+it('does not resume a session whose certificate has expired', async () => {
+  // OpenSSL uses the real clock, so the first handshake succeeds.
+  const environment = new ManualEnvironment({ wallMs: Date.parse('2100-01-02') })
+  const { dial, clients, lines } = await startGate(withClients('required'), environment)
+  const first = await dial(clientCertificate(material.alice))
+  const [session] = (await once(first, 'session')) as [Buffer]
+  await dial({ session })
+  await until(() => clients.length === 2)
+  expect(clients[1]).toBeNull()
+  expect(lines.at(-1)).toContain('CERT_HAS_EXPIRED')
 })
 
 it('says that a client without TLS is in the wrong place', async () => {

@@ -249,10 +249,13 @@ export class TlsGate implements MutualEncryption {
       return undefined
     }
     const subject = distinguishedNameOf(certificate.subject)
-    if (!socket.authorized) {
+    // OpenSSL does not verify the certificate of a resumed session again.
+    const hasExpired =
+      socket.isSessionReused() && Date.parse(certificate.validTo) < this.#options.environment.wallMs()
+    if (!socket.authorized || hasExpired) {
       this.#tell('rejected a client certificate', socket, {
         subject,
-        reason: String(socket.authorizationError),
+        reason: hasExpired ? 'CERT_HAS_EXPIRED' : String(socket.authorizationError),
       })
       return undefined
     }
