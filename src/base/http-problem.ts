@@ -61,3 +61,12 @@ export class ProblemError extends Error {
     this.answer = answer
   }
 }
+
+/**
+ * Call before a change if the request has waited, because its client can control how long.
+ * @throws ProblemError with status 403 if the client no longer has its login or the permission
+ */
+export function requireAccess(request: HttpRequest, right: Right): void {
+  const denial = revokedAccess(request, right)
+  if (denial !== null) throw new ProblemError(denial)
+}

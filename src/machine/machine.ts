@@ -37,6 +37,8 @@ export interface TicketReply<Reply> {
   readonly reply: Reply
   /** Tells of nothing but what a crash may take back: it leaves at once, whatever else waits for the disk. */
   readonly isVolatile?: boolean
+  /** Asks the caller to submit the command again, so it is not stored under an Idempotency-Key. */
+  readonly isInterim?: boolean
 }
 
 /** The decision on a command, which stays parked until a decision answers its ticket. */

@@ -22,6 +22,11 @@ interface Body {
   readonly owner?: string
   readonly blocked_reason?: string
   readonly detail?: string
+  readonly id?: string
+  readonly url?: string
+  readonly token?: number
+  readonly waiting?: number
+  readonly holders?: readonly object[]
   readonly records?: readonly { readonly value: unknown }[]
   readonly state?: {
     readonly status?: string
@@ -74,9 +79,10 @@ export class OwnerRig {
     method: string,
     path: string,
     body?: object,
+    moreHeaders: Readonly<Record<string, string>> = {},
   ): Promise<{ status: number; body: Body }> {
     const authorization = who.startsWith('mr_') ? `Bearer ${who}` : `Basic ${btoa(`${who}:${who}-secret`)}`
-    const headers = { authorization, ...(body && { 'content-type': 'application/json' }) }
+    const headers = { ...moreHeaders, authorization, ...(body && { 'content-type': 'application/json' }) }
     for (;;) {
       const sent = fetch(`${this.#nextBroker().httpUrl}${path}`, {
         method,

@@ -19,7 +19,7 @@ interface ReceiverAnswer {
 export class WebhookReceiver {
   readonly received: Received[] = []
   /** Answers 200 where a test does not want it otherwise. */
-  answer: (request: Received) => ReceiverAnswer = () => ({})
+  answer: (request: Received) => ReceiverAnswer | Promise<ReceiverAnswer> = () => ({})
   readonly #server: Server
   readonly #waiting = new Set<() => void>()
 
@@ -27,11 +27,11 @@ export class WebhookReceiver {
     this.#server = createServer((request, response) => {
       const chunks: Buffer[] = []
       request.on('data', (chunk: Buffer) => chunks.push(chunk))
-      request.on('end', () => {
+      request.on('end', async () => {
         const { method, url, headers } = request
         const received = { method: method!, path: url!, headers, body: Buffer.concat(chunks).toString() }
         this.received.push(received)
-        const { status = 200, headers: own = {}, body = '' } = this.answer(received)
+        const { status = 200, headers: own = {}, body = '' } = await this.answer(received)
         response.writeHead(status, own).end(body)
         for (const look of this.#waiting) look()
       })

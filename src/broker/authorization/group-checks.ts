@@ -36,6 +36,7 @@ import {
   failed,
   inOrder,
   needs,
+  needsThroughout,
   type Right,
   shows,
   topicOf,
@@ -90,8 +91,8 @@ const groupBits: Check<'DescribeGroups'> = (ports) => (request, context, handler
 /** The checks of APIs about groups. Offsets need a right to their topics beside that to the group. */
 export const GROUP_CHECKS = {
   FindCoordinator: findCoordinator,
-  JoinGroup: needs(READ, groupOf, failed(defaultJoinGroupResponse)),
-  SyncGroup: needs(READ, groupOf, failed(defaultSyncGroupResponse)),
+  JoinGroup: needsThroughout(READ, groupOf, failed(defaultJoinGroupResponse)),
+  SyncGroup: needsThroughout(READ, groupOf, failed(defaultSyncGroupResponse)),
   Heartbeat: needs(READ, groupOf, failed(defaultHeartbeatResponse)),
   LeaveGroup: needs(READ, groupOf, failed(defaultLeaveGroupResponse)),
   OffsetCommit: inOrder(

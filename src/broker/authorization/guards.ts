@@ -108,6 +108,24 @@ export function needs<A extends ApiName>(
         : refused(DENIED[right.type], request, context.apiVersion)
 }
 
+/** Like `needs`, for a request that can wait: the permission is checked again before the response is sent. */
+export function needsThroughout<A extends ApiName>(
+  right: Right,
+  nameOf: (request: RequestOf<A>) => string,
+  refused: (errorCode: number) => ResponseOf<A>,
+): Check<A> {
+  return (ports) => (request, context, handler) => {
+    const name = nameOf(request)
+    const errorCode = rightFailure(ports, context, right, name)
+    if (errorCode !== ERROR_CODES.NONE) return refused(errorCode)
+    // The callback must not refer to the request, which would stay in memory during the wait.
+    return answeredBy<A>(handler(request, context), (response) => {
+      const laterCode = rightFailure(silently(ports), context, right, name)
+      return laterCode === ERROR_CODES.NONE ? response : refused(laterCode)
+    })
+  }
+}
+
 /** Requests that need a right to the cluster. */
 export function needsCluster<A extends ApiName>(
   operation: Operation,

@@ -58,9 +58,7 @@ export class Locks {
     const { environment } = this.#port
     if (environment === null) return { refused: 'loading' }
     const ask: Ask = { ...asked, id: this.#newId(environment) }
-    // Never withdrawn: a retry with the same Idempotency-Key gets the stored response, which must stay true.
-    if (request.idempotency !== undefined)
-      return this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs }, request)
+    if (request.idempotency !== undefined) return this.#acquireOnce(ask, waitMs, environment, request)
     if (waitMs === 0)
       return this.#orWithdraw(ask, request.principal, environment, () =>
         this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs }, request),
@@ -121,16 +119,34 @@ export class Locks {
         { kind: 'acquire', ask: { ...ask, attempt }, waitMs: leftMs },
         request,
       )
-      const denial = revokedAccess(request, { operation: 'write', type: 'lock', name: ask.name })
-      if (denial !== null) {
-        this.#withdrawalsOf(ask.name, environment).add(ask, request.principal)
-        throw new ProblemError(denial)
-      }
+      this.#withdrawIfRevoked(ask, environment, request)
       const isOver = isRefused(reply) ? leftMs === 0 : reply.kind !== 'waiting'
       if (isOver) return reply
       if (isRefused(reply)) await passed(environment, Math.min(AGAIN_MS, leftMs))
     }
     return { refused: 'unavailable' }
+  }
+
+  /** A retry with the same Idempotency-Key gets the stored response, so a grant is never withdrawn. See `Waiter.mustConfirm`. */
+  async #acquireOnce(
+    ask: Ask,
+    waitMs: number,
+    environment: Environment,
+    request: HttpRequest,
+  ): Promise<LockReply | Refused> {
+    const endMs = environment.monotonicMs() + waitMs
+    for (let leftMs = waitMs; ; leftMs = Math.max(0, endMs - environment.monotonicMs())) {
+      const reply = await this.#port.submit(ask.name, { kind: 'acquire', ask, waitMs: leftMs }, request)
+      if (isRefused(reply) || reply.kind !== 'waiting') return reply
+      this.#withdrawIfRevoked(ask, environment, request)
+    }
+  }
+
+  #withdrawIfRevoked(ask: Ask, environment: Environment, request: HttpRequest): void {
+    const denial = revokedAccess(request, { operation: 'write', type: 'lock', name: ask.name })
+    if (denial === null) return
+    this.#withdrawalsOf(ask.name, environment).add(ask, request.principal)
+    throw new ProblemError(denial)
   }
 
   async show(name: string): Promise<LockState | Refused> {

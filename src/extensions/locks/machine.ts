@@ -35,6 +35,8 @@ interface Draft {
   readonly events: readonly LockEvent[]
   readonly replies?: readonly TicketReply<LockReply>[]
   readonly timers?: readonly TimerChange<LockCommand>[]
+  /** The id of the request that has just arrived. */
+  readonly arrived?: string
 }
 
 /**
@@ -148,10 +150,11 @@ export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockRe
       ask: withAttemptOf(ask, waiter?.ask ?? ask),
       ticket,
       untilMs: now.monotonicMs + waitMs,
+      mustConfirm: now.isKept(ticket),
     })
     const before = waiter === undefined || waiter.ticket === null ? [] : [waiter.ticket]
-    const replies = before.map((one) => ({ ticket: one, reply: { kind: 'waiting' } as const }))
-    const decision = this.#settled({ name, holders, events: [], replies }, now)
+    const replies = before.map(askAgain)
+    const decision = this.#settled({ name, holders, events: [], replies, arrived: id }, now)
     if (this.#waiting.find(name, id) === undefined) return decision
     return { ...decision, timers: [lookAfter(ask, Math.min(waitMs, UNANSWERED_MS_MAX))] }
   }
@@ -213,11 +216,7 @@ export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockRe
       return { ...decision, events: [...events, this.#counted()] }
     }
     this.#waiting.put({ ...waiter, ticket: null })
-    return {
-      events: [],
-      replies: [{ ticket, reply: { kind: 'waiting' } }],
-      timers: [lookAfter(ask, AWAY_MS)],
-    }
+    return { events: [], replies: [askAgain(ticket)], timers: [lookAfter(ask, AWAY_MS)] }
   }
 
   /** Takes a request off its list, behind which others may have waited for it alone. */
@@ -247,7 +246,7 @@ export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockRe
   }
 
   /** Gives the lock to those who wait for it, in their order, as far as it goes, and tells those who watch it. */
-  #settled({ name, holders, events, replies = [], timers = [] }: Draft, now: SystemNow): Decision {
+  #settled({ name, holders, events, replies = [], timers = [], arrived }: Draft, now: SystemNow): Decision {
     const after = [...holders]
     const decision = { events: [...events], replies: [...replies], timers: [...timers] }
     let limit = leastOf(after)
@@ -255,6 +254,13 @@ export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockRe
       const { ask, ticket } = first
       limit = Math.min(limit, ask.limit)
       if (after.length >= limit) break
+      if (first.mustConfirm && ask.id !== arrived) {
+        if (ticket === null) break
+        this.#waiting.put({ ...first, ticket: null })
+        decision.replies.push(askAgain(ticket))
+        decision.timers.push(lookAfter(ask, AWAY_MS))
+        break
+      }
       this.#waiting.remove(first)
       const grant: Grant = { ...ask, token: Math.max(this.#held.lastToken, after.at(-1)?.token ?? 0) + 1 }
       after.push(grant)
@@ -299,6 +305,10 @@ export class LockMachine implements SystemMachine<LockCommand, LockEvent, LockRe
 
 function answer(ticket: number, reply: LockReply): Decision {
   return { events: [], replies: [{ ticket, reply }] }
+}
+
+function askAgain(ticket: number): TicketReply<LockReply> {
+  return { ticket, reply: { kind: 'waiting' }, isInterim: true }
 }
 
 /** A request or its grant, with the later of the two attempts: they may overtake each other. */

@@ -8,6 +8,11 @@ export interface Waiter {
   readonly ticket: number | null
   /** The time up to which it waits; monotonic. */
   readonly untilMs: number
+  /**
+   * Set if the request has an Idempotency-Key. Its grant cannot be withdrawn, because a retry gets the stored response. When its turn
+   * comes, it keeps its place and must ask again, so that its broker checks the permission before the grant.
+   */
+  readonly mustConfirm: boolean
 }
 
 /** The requests that wait for each lock, in the order in which they came. In memory only: a new leader is asked again. */

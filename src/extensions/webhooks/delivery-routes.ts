@@ -1,3 +1,4 @@
+import { requireAccess } from '../../base/http-problem.ts'
 import { type HttpAnswer, type HttpRequest, type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
 import { TIME_FORM, timeOf } from '../../base/time-text.ts'
 import { isRefused } from '../../machine/answers.ts'
@@ -86,6 +87,7 @@ async function replay(webhooks: Webhooks, request: HttpRequest): Promise<HttpAns
   const replays = await replaysOf(request.body as ReplayRequest, known.state, sourceTopics, log)
   if ('fault' in replays) return problemAnswer(replays)
   if (replays.length === 0) return jsonAnswer(200, { offsets: 0 })
+  requireAccess(request, { operation: 'write', type: 'webhook', name: id })
   const reply = await webhooks.submit({ kind: 'replay', id, replays }, request)
   if (isRefused(reply) || reply.kind !== 'replayed') return problemAnswer(faultIn(reply))
   return jsonAnswer(200, { offsets: reply.offsetCount })

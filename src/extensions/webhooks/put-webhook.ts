@@ -1,3 +1,4 @@
+import { requireAccess } from '../../base/http-problem.ts'
 import type { HttpRequest } from '../../base/http-route.ts'
 import { conditionOf } from '../../base/http-version.ts'
 import { isRefused } from '../../machine/answers.ts'
@@ -7,7 +8,7 @@ import { definitionIn, definitionProblem, type GivenWebhook } from './given-webh
 import { shakeHands } from './handshake.ts'
 import { newSecret } from './message/secret.ts'
 import { type Fault, malformed, notReady, type ShownReply, shownIn } from './problem.ts'
-import { rightsOfDeliveries } from './rights.ts'
+import { rightsOfDeliveries, rightToPut } from './rights.ts'
 import type { WebhookCipher } from './webhook-cipher.ts'
 import type { Webhook } from './webhook-command.ts'
 import type { Webhooks } from './webhooks.ts'
@@ -25,6 +26,8 @@ export async function putWebhook(
 ): Promise<ShownReply | Fault> {
   const { environment, sender } = webhooks.port
   if (environment === null || sender === null) return notReady()
+  // In a bulk request, this webhook has waited for the handshakes of earlier ones.
+  requireAccess(request, rightToPut({ id }))
   const owner = webhooks.port.authorize(request, rightsOfDeliveries(given))
   const known = await webhooks.show(id)
   if (isRefused(known)) return notReady(known)
@@ -63,6 +66,7 @@ export async function putWebhook(
     starts,
     ...conditionOf(request),
   } as const
+  requireAccess(request, rightToPut({ id }))
   return shownIn(await webhooks.submit(put, request))
 }
 

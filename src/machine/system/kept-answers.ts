@@ -101,6 +101,7 @@ export class KeptAnswers<Reply> {
     atMs: number,
   ): readonly TicketReply<Reply>[] {
     return replies.map((answer) => {
+      if (answer.isInterim === true) this.#close(answer.ticket)
       const own = this.answered(answer.ticket, answer.reply, atMs)
       if (own === null) return answer
       events.push({ own, event: null })
@@ -110,11 +111,17 @@ export class KeptAnswers<Reply> {
 
   /** The event that keeps an answer; null: nobody asked for that. */
   answered(ticket: number, reply: Reply, atMs: number): OwnEvent | null {
+    const asked = this.#close(ticket)
+    return asked === undefined
+      ? null
+      : { kind: 'answer', ...asked, atMs, reply: Buffer.from(packr.pack(reply)) }
+  }
+
+  #close(ticket: number): UserKey | undefined {
     const asked = this.#openTickets.get(ticket)
-    if (asked === undefined) return null
     this.#openTickets.delete(ticket)
-    this.#openKeys.delete(idOf(asked))
-    return { kind: 'answer', ...asked, atMs, reply: Buffer.from(packr.pack(reply)) }
+    if (asked !== undefined) this.#openKeys.delete(idOf(asked))
+    return asked
   }
 
   /** The event for a command of which something has come, and whose answer comes later; null: it was answered. */

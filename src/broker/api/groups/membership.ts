@@ -10,7 +10,7 @@ import {
   defaultSyncGroupResponse,
 } from '../../../protocol/generated/index.ts'
 import type { JoinCommand, JoinReply, SyncCommand, SyncReply } from '../../coordinator/groups/group-types.ts'
-import type { Handler, RequestContext } from '../../net/handler.ts'
+import { CLOSE_CONNECTION, type Handler, type RequestContext } from '../../net/handler.ts'
 import type { GroupApiPorts } from './ports.ts'
 import { refusalCode } from './refusal-codes.ts'
 
@@ -43,7 +43,9 @@ export function joinGroupHandler({ coordinator }: Ports): Handler<'JoinGroup'> {
     if (!context.waits(WAITING_BYTES)) return joinResponse({ refused: 'overloaded' }, memberId, apiVersion)
     return coordinator
       .submit<'join'>(joinCommand(request, context), connection)
-      .then((reply) => joinResponse(reply, memberId, apiVersion))
+      .then((reply) =>
+        connection.session?.isRevoked?.() ? CLOSE_CONNECTION : joinResponse(reply, memberId, apiVersion),
+      )
   }
 }
 
@@ -108,7 +110,9 @@ export function syncGroupHandler({ coordinator }: Ports): Handler<'SyncGroup'> {
     )
       return { ...defaultSyncGroupResponse(), errorCode: ERROR_CODES.INCONSISTENT_GROUP_PROTOCOL }
     if (!context.waits(WAITING_BYTES)) return syncResponse({ refused: 'overloaded' })
-    return coordinator.submit<'sync'>(syncCommand(request), connection).then(syncResponse)
+    return coordinator
+      .submit<'sync'>(syncCommand(request), connection)
+      .then((reply) => (connection.session?.isRevoked?.() ? CLOSE_CONNECTION : syncResponse(reply)))
   }
 }
 

@@ -1,0 +1,109 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { ERROR_CODES } from '../../src/protocol/error-codes.ts'
+import { defaultFindCoordinatorRequest, defaultJoinGroupRequest } from '../../src/protocol/generated/index.ts'
+import type { WireClient } from '../support/wire-client.ts'
+import { loggedIn } from './logged-in.ts'
+import { OwnerRig } from './owner-rig.ts'
+
+const REBALANCE_DELAY_MS = 10_000
+const KEYED = { 'idempotency-key': 'job' }
+
+let rig: OwnerRig
+beforeAll(async () => {
+  rig = await OwnerRig.start(1, {
+    'group.initial.rebalance.delay.ms': String(REBALANCE_DELAY_MS),
+    'offsets.topic.num.partitions': '1',
+  })
+})
+afterAll(() => rig.stop())
+
+/** Sends a request without advancing the clock, so that its wait does not time out. */
+function send(user: string, path: string, body: object, headers = {}): Promise<number | 'closed'> {
+  const authorization = `Basic ${btoa(`${user}:${user}-secret`)}`
+  return fetch(rig.cluster.members[0]!.broker.httpUrl + path, {
+    method: 'PUT',
+    headers: { ...headers, authorization, 'content-type': 'application/json' },
+    body: JSON.stringify(body),
+  }).then(
+    ({ status }) => status,
+    () => 'closed',
+  )
+}
+
+const revoke = (lost: string, user: string, right: string) =>
+  lost === 'permission' ? rig.revoke(user, right) : rig.deleteUser(user)
+
+it.each(['permission', 'user', 'nothing'])(
+  'a lock wait with an Idempotency-Key that loses: %s',
+  async (lost) => {
+    const [user, path, body] = [`lock-${lost}`, `/v1/locks/${lost}`, { wait_ms: 10_000 }]
+    await rig.addUser(user, `write lock ${lost}`)
+    const { token } = (await rig.http('admin', 'PUT', path, { ttl_ms: 60_000 })).body
+    const status = send(user, path, body, KEYED)
+    await rig.eventually('the waiter', async () => (await rig.get(path)).waiting === 1)
+    if (lost !== 'nothing') await revoke(lost, user, `write lock ${lost}`)
+    await rig.http('admin', 'DELETE', `${path}?token=${token}`)
+    expect((await rig.cluster.done(status)) === 200).toBe(lost === 'nothing')
+    await rig.eventually('an empty queue', async () => (await rig.get(path)).waiting === 0)
+    expect((await rig.get(path)).holders).toHaveLength(lost === 'nothing' ? 1 : 0)
+    // A retry gets the stored grant, or a new one if the request was withdrawn.
+    await rig.addUser(user, `write lock ${lost}`)
+    const retry = await rig.http(user, 'PUT', path, body, KEYED)
+    expect((await rig.get(path)).holders).toMatchObject([{ token: retry.body.token }])
+  },
+)
+
+it.each(['permission', 'user'])(
+  'a webhook is not replaced by a request that lost its %s in the handshake',
+  async (lost) => {
+    const [user, path] = [`hook-${lost}`, `/v1/webhooks/${lost}`]
+    await rig.addUser(user, `alter webhook ${lost}`, 'all topic hook*')
+    const webhook = { url: `${rig.receiver.url}/before`, topics: ['hook'] }
+    await rig.http('admin', 'PUT', path, webhook)
+    let revoked: Promise<void> | undefined
+    rig.receiver.answer = async () => {
+      revoked = revoke(lost, user, `alter webhook ${lost}`)
+      await revoked
+      return { headers: { 'webhook-allowed-origin': '*' } }
+    }
+    const changes = { url: `${rig.receiver.url}/after`, mode: 'cloudevents_binary', handshake: true }
+    await send(user, path, { ...webhook, ...changes })
+    expect(revoked).toBeDefined()
+    await rig.cluster.pass(1_000)
+    expect((await rig.get(path)).url).toBe(webhook.url)
+  },
+)
+
+it.each([
+  ['permission', ERROR_CODES.GROUP_AUTHORIZATION_FAILED],
+  ['user', 'closed'],
+])('a JoinGroup that lost its %s during the rebalance returns no members', async (lost, expected) => {
+  const user = `member-${lost}`
+  await rig.addUser(user, `read group ${lost}`)
+  const find = (client: WireClient) =>
+    client.call('FindCoordinator', 1, { ...defaultFindCoordinatorRequest(), key: lost })
+  await rig.eventually('the coordinator', async () => (await rig.kafka('admin', find)).errorCode === 0)
+  const client = await rig.cluster.done(loggedIn(rig.cluster.members[0]!.broker.port, user))
+  const joined = client.call('JoinGroup', 3, {
+    ...defaultJoinGroupRequest(),
+    groupId: lost,
+    sessionTimeoutMs: 60_000,
+    rebalanceTimeoutMs: 60_000,
+    protocolType: 'test',
+    protocols: [{ name: 'test', metadata: Buffer.alloc(0) }],
+  })
+  const result = joined.then(
+    ({ errorCode }) => errorCode,
+    () => 'closed',
+  )
+  const describe = (admin: WireClient) =>
+    admin.call('DescribeGroups', 0, { groups: [lost], includeAuthorizedOperations: false })
+  await rig.eventually(
+    'the member',
+    async () => (await rig.kafka('admin', describe)).groups[0]!.members.length === 1,
+  )
+  await revoke(lost, user, `read group ${lost}`)
+  await rig.cluster.pass(REBALANCE_DELAY_MS)
+  expect(await rig.cluster.done(result)).toBe(expected)
+  client.close()
+})
