@@ -1,5 +1,6 @@
 import type { Owner } from '../../base/owner.ts'
 import type { Effect, EffectRecord, SystemNow } from '../../machine/system/system-machine.ts'
+import { rightsToSeeKeys } from './rule.ts'
 
 /** A check that is worth an event: one that was allowed close to the limit's end, rejected, or let pass by a limit in the shadow. */
 export type Notable = 'near' | 'rejected' | 'shadow'
@@ -45,7 +46,7 @@ export class LimitEvents {
     return this.#keyCounts.get(owner?.name) ?? 0
   }
 
-  /** Hands over the second's records, as far as their topics exist and their owners may write to them. */
+  /** Hands over the second's records, except those whose topic is missing or whose owner lacks a permission. */
   take(now: SystemNow): readonly Effect[] {
     // Owners with few events come first, so that a flood loses only its own.
     const all = [...this.#counts.values()].sort(
@@ -56,6 +57,7 @@ export class LimitEvents {
     const effects: Effect[] = []
     let byteLength = 0
     for (const { topic, owner, ...event } of all) {
+      if (now.denialOf(owner, event, rightsToSeeKeys) !== null) continue
       const record: EffectRecord = { key: Buffer.from(event.key), value: Buffer.from(JSON.stringify(event)) }
       byteLength += record.key!.length + record.value!.length
       if (byteLength > BYTES_MAX) break

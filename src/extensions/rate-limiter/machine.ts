@@ -338,7 +338,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
   *statuses({ denialOf }: Denials): Iterable<DefinitionStatus> {
     for (const [domain, limits] of this.#domains.entries())
       for (const [name, { owner, rule }] of limits.entries())
-        yield [`${domain}/${name}`, denialOf(owner, rule, rightsOfRule)]
+        yield [`${domain}/${name}`, denialOf(owner, rule, () => rightsOfRule(domain, rule))]
   }
 
   *samples(metric: string): Generator<SystemSample, void, undefined> {
@@ -358,7 +358,7 @@ export class LimiterMachine implements SystemMachine<LimiterCommand, LimiterEven
       rule,
       counts,
       owner,
-      denial: now.denialOf(owner, rule, rightsOfRule) ?? undefined,
+      denial: now.denialOf(owner, rule, () => rightsOfRule(domain, rule)) ?? undefined,
     }))
   }
 

@@ -89,7 +89,8 @@ const OF_ALL = {
 async function put(port: Port, request: HttpRequest): Promise<HttpAnswer> {
   const rule = readRule(request.parameters['name']!, request.body)
   if (typeof rule === 'string') return problem('bad-request', rule)
-  const owner = port.authorize(request, rightsOfRule(rule))
+  const { domain = 'default' } = request.query
+  const owner = port.authorize(request, rightsOfRule(domain, rule))
   return answered(port, request, { kind: 'set', rule, owner, ...conditionOf(request) }, (reply) => {
     if ('tooMany' in reply) return problem('too-many-limits', reply.tooMany)
     if ('busy' in reply) return problem('not-ready', `${reply.busy}; try again`)

@@ -195,6 +195,12 @@ export function reservedFrom({ shares }: Rule, size: number, priority: string | 
 }
 
 /** The permissions that the owner of a limit needs. If one is missing, the limit still applies but writes no events. */
-export function rightsOfRule({ events }: Rule): readonly Right[] {
-  return events === undefined ? [] : [{ operation: 'write', type: 'topic', name: events }]
+export function rightsOfRule(domain: string, { events }: Rule): readonly Right[] {
+  if (events === undefined) return []
+  return [{ operation: 'write', type: 'topic', name: events }, ...rightsToSeeKeys({ domain })]
+}
+
+/** Events contain the keys of checks, so they need the same permission as the list of top keys. */
+export function rightsToSeeKeys({ domain }: { readonly domain: string }): readonly Right[] {
+  return [{ operation: 'read', type: 'limit', name: domain }]
 }

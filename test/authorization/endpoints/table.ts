@@ -124,7 +124,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['PUT /v1/limits/api?domain=$', 'alter limit $', { body: { limit: 5, window: '1h' } }],
     [
       'PUT /v1/limits/api?domain=$',
-      'alter limit $, write topic $.out',
+      'alter limit $, read limit $, write topic $.out',
       { body: { limit: 5, window: '1h', events: '$.out' } },
     ],
     ['DELETE /v1/limits/api?domain=$', 'delete limit $'],

@@ -54,7 +54,7 @@ export const DEFINITIONS: readonly Definition[] = [
     path: '/v1/limits/api?domain=owned',
     body: () => ({ limit: 1, window: '1d', events: 'owned.events' }),
     toSave: 'alter limit owned',
-    toUse: ['write topic owned.events'],
+    toUse: ['write topic owned.events', 'read limit owned'],
     async use(rig, key) {
       const check = () => rig.adminText('POST /v1/limit-checks?domain=owned', { name: 'api', key })
       await check()
