@@ -48,7 +48,7 @@ it('a waiting fetch ends when its session expires', async () => {
   expect(await rig.cluster.done(result)).toBe(0)
 })
 
-it('a dependency conflict names no schedule that the client may not describe', async () => {
+it('a schedule that the client may not delete neither blocks a deletion nor is named in an error', async () => {
   const put = (user: string, id: string, parent?: string) =>
     rig.http(user, 'PUT', `/v1/schedules/${id}`, {
       pattern: '@manually',
@@ -58,13 +58,25 @@ it('a dependency conflict names no schedule that the client may not describe', a
   await put('eve', 'eve-a')
   await put('admin', 'hidden', 'eve-a')
   await put('admin', 'eve-b', 'hidden')
-  const deletion = await rig.http('eve', 'DELETE', '/v1/schedules/eve-a')
+  const { key } = (
+    await rig.http('admin', 'POST', '/v1/api-keys', {
+      scope: [{ operation: 'delete', type: 'schedule', name: 'eve-a' }],
+    })
+  ).body
+  const deletion = await rig.http(key!, 'DELETE', '/v1/schedules/eve-a')
   expect(deletion.status).toBe(409)
   expect(deletion.body.detail).not.toContain('hidden')
   expect((await rig.http('admin', 'DELETE', '/v1/schedules/eve-a')).body.detail).toContain('hidden')
   expect((await put('eve', 'eve-a', 'eve-b')).body.detail).toBe(
     'dependency cycle: schedule eve-a would depend on itself through eve-b',
   )
+  expect((await rig.http('eve', 'DELETE', '/v1/schedules/eve-a')).status).toBe(200)
+  const reason = async () => (await rig.get('/v1/schedules/hidden')).state!.blocked_reason
+  expect(await reason()).toContain('the dependency eve-a was deleted')
+  expect((await put('eve', 'eve-c', 'eve-b')).status).toBe(201)
+  expect((await rig.http('eve', 'DELETE', '/v1/schedules/eve-b')).status).toBe(409)
+  await put('eve', 'eve-a')
+  expect(await reason()).toBeNull()
 })
 
 it('a loop of delay topics names only the topic and its target', async () => {

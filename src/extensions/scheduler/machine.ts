@@ -28,6 +28,7 @@ import {
 import { Moments } from './moments.ts'
 import { MISSED_MS, withPastRun } from './past-runs.ts'
 import { nextNewRun, withRun } from './ran-times.ts'
+import { blockingDependent } from './rights.ts'
 import { type FiredRun, isActive, type Run, RunBook, type RunEvent, scheduleOf } from './run-book.ts'
 import {
   BLOCKED,
@@ -104,7 +105,7 @@ export class SchedulerMachine
     if (denial !== null) return answer(ticket, { kind: 'refused', problem: 'denied', detail: denial })
     switch (command.kind) {
       case 'delete': {
-        const dependent = this.#held.dependents.next(known.id, '')
+        const dependent = blockingDependent(known.id, this.#held.dependents, command.client, now.denialOf)
         if (dependent !== undefined) {
           const detail = `cannot delete schedule ${known.id} because ${dependent} depends on it: delete or change ${dependent} first`
           return answer(ticket, { kind: 'refused', problem: 'wrong-dependencies', detail, dependent })

@@ -1,6 +1,8 @@
-import { autoCreatedTopicRights } from '../../base/owner.ts'
+import { autoCreatedTopicRights, type Owner } from '../../base/owner.ts'
 import type { Right } from '../../base/rights.ts'
+import type { DenialOf } from '../../machine/system/service-access.ts'
 import { dependenciesOf } from './dag/dependencies.ts'
+import type { Dependents } from './dag/dependents.ts'
 import type { Definition, Target } from './definition.ts'
 
 /** The permission to create or replace one schedule of a bulk request. The route checks `rightsOfRuns` itself. */
@@ -20,6 +22,21 @@ export function rightsOfRuns({ target, ...definition }: Definition): readonly Ri
     ...(worker === undefined ? [] : [rightOfWorker(worker)]),
     ...awaited.map(({ id }): Right => ({ operation: 'describe', type: 'schedule', name: id })),
   ]
+}
+
+/**
+ * Returns a dependent schedule that blocks the deletion of schedule `id`. Only one that the client may delete too can block it, because
+ * `describe` is enough to add a dependent. If this broker cannot confirm the client's permissions, every dependent blocks.
+ */
+export function blockingDependent(
+  id: string,
+  dependents: Dependents,
+  client: Owner | undefined,
+  denialOf: DenialOf,
+): string | undefined {
+  const mayDelete = (name: string): boolean =>
+    denialOf(client, { name }, () => [{ operation: 'delete', type: 'schedule', name }]) === null
+  return dependents.find(id, mayDelete(id) ? mayDelete : () => true)
 }
 
 /** The right to do the runs of a target, as those have it who may read its topic, or work under its name; null: nobody does them. */

@@ -62,7 +62,7 @@ export const DOCS = {
   deleteSchedule: {
     summary: 'Delete a schedule',
     description:
-      'Deletes a schedule and cancels its unfinished runs. Fails with 409 if another schedule depends on it.',
+      'Deletes a schedule and cancels its unfinished runs. Fails with 409 if another schedule that you may delete depends on it.',
     responses: { 200: 'The schedule was deleted. The body shows its last state.' },
     example: { parameters: { id: 'report' }, response: SCHEDULE },
   },

@@ -109,7 +109,11 @@ export function schedulerRoutes(schedules: Schedules): readonly HttpRoute[] {
       answers: { 200: SCHEDULE },
       isVersioned: true,
       handle: (request) =>
-        submit(schedules, { kind: 'delete', id: idOf(request), ...conditionOf(request) }, request),
+        submit(
+          schedules,
+          { kind: 'delete', id: idOf(request), client: schedules.userOf(request), ...conditionOf(request) },
+          request,
+        ),
     },
     {
       method: 'GET',

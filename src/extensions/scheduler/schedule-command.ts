@@ -1,3 +1,4 @@
+import type { Owner } from '../../base/owner.ts'
 import type { VersionCondition } from '../../base/version-condition.ts'
 import type { NamedDefinition } from './definition.ts'
 import type { HeldSchedule, ScheduleEvent, SchedulePage } from './held-schedules.ts'
@@ -26,7 +27,13 @@ export type SchedulerCommand =
       readonly schedules: readonly NamedDefinition[]
       readonly condition?: VersionCondition
     }
-  | { readonly kind: 'delete'; readonly id: string; readonly condition?: VersionCondition }
+  | {
+      readonly kind: 'delete'
+      readonly id: string
+      readonly condition?: VersionCondition
+      /** The user who deletes the schedule. See `blockingDependent`. */
+      readonly client?: Owner | undefined
+    }
   | { readonly kind: 'pause' | 'resume' | 'trigger'; readonly id: string }
   /** Has past times run, from the first one to before `endMs`. */
   | { readonly kind: 'backfill'; readonly id: string; readonly firstMs: number; readonly endMs: number }

@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import type { HttpRequest } from '../../base/http-route.ts'
+import type { Owner } from '../../base/owner.ts'
 import type { Refused } from '../../machine/answers.ts'
 import type { CommandOrigin, RoutePort } from '../../machine/system/system.ts'
 import type { NamedDefinition } from './definition.ts'
@@ -28,6 +29,12 @@ export class Schedules {
   ownedBy(request: HttpRequest, named: NamedDefinition): NamedDefinition {
     const owner = this.#port.authorize(request, rightsOfRuns(named.definition))
     return owner === undefined ? named : { ...named, owner }
+  }
+
+  /** The client's user, without the scope of an API key, which is too large to send with a command. */
+  userOf(request: HttpRequest): Owner | undefined {
+    const owner = this.#port.authorize(request, [])
+    return owner && { name: owner.name, clientHost: owner.clientHost }
   }
 
   async submit(command: SchedulerCommand, request: CommandOrigin | null): Promise<SchedulerReply | Refused> {

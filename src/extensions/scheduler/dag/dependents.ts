@@ -8,6 +8,8 @@ interface Dependent {
 
 /** The most schedules that are looked at for a circle. */
 const LOOKED_AT_MAX = 20_000
+/** The most dependents that `find` tests, which takes a few milliseconds. */
+const TESTED_MAX = 1_000
 
 /** The schedules that depend on others, by those. */
 export class Dependents {
@@ -29,6 +31,16 @@ export class Dependents {
 
   has(id: string): boolean {
     return this.#children.has(id)
+  }
+
+  /** Returns a schedule that depends on this one and passes `test`. */
+  find(id: string, test: (child: string) => boolean): string | undefined {
+    let count = 0
+    for (const child of this.#children.get(id) ?? []) {
+      if (test(child)) return child
+      if (++count === TESTED_MAX) break
+    }
+    return undefined
   }
 
   /** The first schedule behind `after` that depends on this one, by their names; undefined: there is none. */
@@ -67,6 +79,8 @@ export function dependencyFault(
       if (onWay.has(next)) return cycleFault([...onWay].slice([...onWay].indexOf(next)), own)
       if (seen.has(next)) continue
       const left = parentsOf(next)
+      // A stored schedule can have lost a dependency, which is not an error of this change.
+      if (left === undefined && !own.has(last.id)) continue
       if (left === undefined) return `schedule ${last.id} depends on ${next}, which does not exist`
       if (seen.size + way.length > LOOKED_AT_MAX)
         return `schedule ${first} would have too many direct and indirect dependencies`

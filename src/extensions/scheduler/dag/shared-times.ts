@@ -22,8 +22,8 @@ interface Result {
 }
 
 /**
- * Detects schedules that cannot run because the schedules in `depends_on.all` share no scheduled time. The search is bounded, so its
- * result is only reported and never stops a run.
+ * Detects schedules that cannot run because a dependency was deleted, or because the schedules in `depends_on.all` share no scheduled
+ * time. The search is bounded, so its result is only reported and never stops a run.
  */
 export class SharedTimes {
   readonly #held: HeldSchedules
@@ -40,7 +40,11 @@ export class SharedTimes {
 
   /** Returns why the schedule never runs. Returns null if it can run, or if this turn has no steps left to find out. */
   problemOf(child: HeldSchedule, now: SystemNow): string | null {
-    const parents = child.definition.depends_on?.all ?? []
+    const { all: parents = [], any = [] } = child.definition.depends_on ?? {}
+    const isDeleted = ({ id }: { readonly id: string }): boolean => this.#held.get(id) === undefined
+    const deleted = any.length > 0 && any.every(isDeleted) ? any[0] : parents.find(isDeleted)
+    if (deleted !== undefined)
+      return `the dependency ${deleted.id} was deleted: create it again, or change depends_on`
     if (parents.length < 2) return null
     const known = this.#results.get(parents)
     if (known !== undefined && this.#isCurrent(known, now)) return known.problem
