@@ -284,5 +284,5 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} definitions of the {{ $labels.service }} service on {{ $labels.instance }} are paused for lack of a permission"
-          description: "Search the broker log for 'service definition paused'. Grant the permission, save the definition as another user, or delete it."
+          summary: "{{ $value }} definitions of the {{ $labels.service }} service on {{ $labels.instance }} are paused"
+          description: "Search the broker log for 'service definition paused', which gives the reason. Grant the permission, save the definition as another user, or delete it."

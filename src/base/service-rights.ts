@@ -43,3 +43,18 @@ export function missingRight(
     rights.filter((right) => !isWaived(right)),
   )
 }
+
+/**
+ * Returns why a definition cannot write to one of its topics, or null. A service holds no lock and its records are not validated,
+ * so it must not write to a topic that has `fence.required`.
+ */
+export function fencedTargetError(
+  rights: readonly Right[],
+  requiresFence: (topic: string) => boolean,
+): string | null {
+  const fenced = rights.find(
+    ({ operation, type, name }) => operation === 'write' && type === 'topic' && requiresFence(name),
+  )
+  if (fenced === undefined) return null
+  return `topic ${fenced.name} has fence.required, and built-in services write without a fencing token: use another topic, or replace that config with fence.enable`
+}

@@ -78,7 +78,7 @@ export const OWNER_MUTANTS: readonly (Mutant & { readonly scenario: string })[] 
     'retention deletes what a paused webhook has not read',
     'a webhook pauses',
     'src/broker/assembly/awaited-records.js',
-    '!this.#canPause',
+    '!this.#owners.canPause',
     'true',
   ),
 ]

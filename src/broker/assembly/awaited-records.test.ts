@@ -41,7 +41,7 @@ it('retention keeps the records of a paused webhook until a day after it resumes
   const environment = new ManualEnvironment()
   const log = { ...rig(10).log, isShort: false }
   const partition = { topic: 'orders', log, replica: { isLed: true } } as unknown as Partition
-  const awaited = new AwaitedRecords(system, environment, true)
+  const awaited = new AwaitedRecords(system, environment, { canPause: true })
   expect(await awaited.from(partition)).toBe(10)
   log.isShort = true
   expect(await awaited.from(partition)).toBe(40)
@@ -55,6 +55,6 @@ it('retention keeps the records of a paused webhook until a day after it resumes
 it('retention keeps the scheduled calls of a paused webhook', async () => {
   const system = { partitionCount: 6, neededByAny: async () => 10 }
   const partition = { topic: '__webhook_calls', log: rig(10).log, replica: { isLed: true } }
-  const awaited = new AwaitedRecords(system, new ManualEnvironment(), true)
+  const awaited = new AwaitedRecords(system, new ManualEnvironment(), { canPause: true })
   expect(await awaited.from(partition as unknown as Partition)).toBe(10)
 })

@@ -4,6 +4,7 @@ import type { OpenSystem } from '../../machine/system/system.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../protocol/webhook-calls.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'
+import type { Owners } from './owners.ts'
 
 /** Records wait for workers for as long as they are kept anyway, and then once more. */
 const TIMES_KEPT = 2
@@ -18,17 +19,16 @@ const CATCH_UP_MS = 24 * 3_600_000
 export class AwaitedRecords {
   readonly #system: Pick<OpenSystem, 'neededByAny' | 'partitionCount'>
   readonly #environment: Environment
-  readonly #canPause: boolean
+  readonly #owners: Pick<Owners, 'canPause'>
   /** When a paused definition was last found to need a partition's records, on the monotonic clock. */
   readonly #pausedAtMs = new WeakMap<Partition, number>()
 
-  /** `canPause`: whether the broker has an authorizer. */
   constructor(
     system: Pick<OpenSystem, 'neededByAny' | 'partitionCount'>,
     environment: Environment,
-    canPause = false,
+    owners: Pick<Owners, 'canPause'> = { canPause: false },
   ) {
-    this.#canPause = canPause
+    this.#owners = owners
     this.#system = system
     this.#environment = environment
   }
@@ -54,7 +54,7 @@ export class AwaitedRecords {
 
   /** Resolves to whether a definition that is paused, or was recently, may need records that retention would delete. */
   async #isHeld(partition: Partition, start: SourceStart): Promise<boolean> {
-    if (!this.#canPause || partition.log.isShort) return false
+    if (!this.#owners.canPause || partition.log.isShort) return false
     const pausedFrom = await this.#system.neededByAny({ ...start, isPausedOnly: true })
     if (pausedFrom === null) return true
     const nowMs = this.#environment.monotonicMs()

@@ -19,7 +19,7 @@ async function started(allows: Authorizer['allows'] | null, isReachable = true) 
       tables: { subscribe() {} },
     },
     metadata: {
-      image: null!,
+      image: { topics: new Map() } as never,
       subscribe: () => () => {},
       barrier: { pass: async () => controller.isReachable },
     },

@@ -9,13 +9,14 @@ import {
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Owner, ScopeRule } from '../../base/owner.ts'
 import { lackText, type Right, rightsOf } from '../../base/rights.ts'
-import { missingRight } from '../../base/service-rights.ts'
+import { fencedTargetError, missingRight } from '../../base/service-rights.ts'
 import type { DenialOf } from '../../machine/system/service-access.ts'
 import type { AccessStore } from '../../security/access-store.ts'
 import { scopeOf } from '../../security/api-keys/key-scope.ts'
 import { accountIdOf } from '../../security/users/keys-text.ts'
 import type { UserAccounts } from '../../security/users/user-accounts.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { requiresFence } from '../options/topic-config.ts'
 
 /** The interval at which a broker confirms with the controller that it has the current ACLs. */
 const CONFIRM_MS = 5_000
@@ -53,6 +54,10 @@ export class Owners {
   /** Does not write to the audit log: a paused definition is checked again and again. */
   readonly #authorizer: Authorizer | null
   readonly #denials = new WeakMap<object, CachedDenial>()
+  /** The names of the topics that have `fence.required`. */
+  readonly #fenced = new Set<string>()
+  #canPause: boolean
+  #onCanPause: (() => void) | null = null
   #version = 0
   /** Until when the ACLs count as current, on the monotonic clock. Null: they do not. */
   #currentUntilMs: number | null = null
@@ -63,17 +68,55 @@ export class Owners {
     const { authorizer, tables } = options.security
     this.#options = options
     this.#authorizer = authorizer?.silent ?? authorizer
+    this.#canPause = authorizer !== null
+    this.#findFenced()
+    options.metadata.subscribe((change) => {
+      const { kind } = change
+      if (kind === 'topic-created' || kind === 'topic-deleted' || kind === 'snapshot-loaded') this.#version++
+      if (kind === 'snapshot-loaded') this.#findFenced()
+      else if ('topic' in change) this.#updateFenced(change.topic.name)
+    })
     if (authorizer === null) return
     tables.subscribe((table) => {
       if (table === 'rules' || table === 'role' || table === 'user') this.#version++
     })
-    options.metadata.subscribe(({ kind }) => {
-      if (kind === 'topic-created' || kind === 'topic-deleted' || kind === 'snapshot-loaded') this.#version++
-    })
     void this.#confirm()
   }
 
-  /** Whether the broker has an authorizer. If not, no definition is ever paused. */
+  #findFenced(): void {
+    for (const name of [...this.#fenced, ...this.#options.metadata.image.topics.keys()])
+      this.#updateFenced(name)
+  }
+
+  #updateFenced(name: string): void {
+    const topic = this.#options.metadata.image.topics.get(name)
+    const isFenced = topic !== undefined && requiresFence(topic.configs)
+    if (isFenced === this.#fenced.has(name)) return
+    if (isFenced) this.#fenced.add(name)
+    else this.#fenced.delete(name)
+    this.#version++
+    if (this.#canPause) return
+    this.#canPause = true
+    this.#onCanPause?.()
+  }
+
+  /** Whether the broker has an authorizer, or has seen a topic with `fence.required`. If not, no definition is paused. */
+  get canPause(): boolean {
+    return this.#canPause
+  }
+
+  /** Calls `listener` once, as soon as `canPause` is true. There is only one listener. */
+  whenCanPause(listener: () => void): void {
+    if (this.#canPause) listener()
+    else this.#onCanPause = listener
+  }
+
+  /** See `fencedTargetError`. */
+  fencedTargetError(rights: readonly Right[]): string | null {
+    return this.#fenced.size === 0 ? null : fencedTargetError(rights, (name) => this.#fenced.has(name))
+  }
+
+  /** Whether the broker has an authorizer. */
   get isEnforced(): boolean {
     return this.#authorizer !== null
   }
@@ -112,18 +155,19 @@ export class Owners {
 
   /** See `DenialOf`. */
   readonly denialOf: DenialOf = (owner, definition, rightsOf) => {
-    if (this.#authorizer === null) return null
+    if (!this.#canPause) return null
     const { version } = this
     const cached = this.#denials.get(definition)
     if (cached?.version === version && cached.owner === owner && cached.rightsOf === rightsOf)
       return cached.denial
-    const denial = this.#check(this.#authorizer, owner, rightsOf(definition))
+    const rights = rightsOf(definition)
+    const denial = this.#check(this.#authorizer, owner, rights) ?? this.fencedTargetError(rights)
     this.#denials.set(definition, { version, owner, rightsOf, denial })
     return denial
   }
 
-  #check(authorizer: Authorizer, owner: Owner | undefined, rights: readonly Right[]): string | null {
-    if (rights.length === 0) return null
+  #check(authorizer: Authorizer | null, owner: Owner | undefined, rights: readonly Right[]): string | null {
+    if (authorizer === null || rights.length === 0) return null
     if (this.#currentUntilMs === null) return UNCONFIRMED
     const { metadata, security } = this.#options
     if (owner?.accountId !== undefined && security.accounts.idOf(owner.name) !== owner.accountId)

@@ -17,9 +17,9 @@ interface Watched {
   paused: ReadonlyMap<string, string>
 }
 
-/** Logs and counts the definitions on this broker that are paused for lack of a permission. It only reports, and enforces nothing. */
+/** Logs and counts the definitions on this broker that are paused (ADR 45). It only reports, and enforces nothing. */
 export class PauseMonitor {
-  readonly #owners: Pick<Owners, 'isEnforced' | 'version'>
+  readonly #owners: Pick<Owners, 'whenCanPause' | 'version'>
   readonly #environment: Environment
   readonly #logger: Logger
   readonly #watched: Watched[] = []
@@ -28,11 +28,11 @@ export class PauseMonitor {
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(owners: Pick<Owners, 'isEnforced' | 'version'>, environment: Environment, logger: Logger) {
+  constructor(owners: Pick<Owners, 'whenCanPause' | 'version'>, environment: Environment, logger: Logger) {
     this.#owners = owners
     this.#environment = environment
     this.#logger = logger
-    if (owners.isEnforced) this.#schedule()
+    owners.whenCanPause(() => this.#schedule())
   }
 
   /** `statuses` must list the definitions that this broker leads. It is iterated across turns of the event loop. */

@@ -1,4 +1,4 @@
-import { notAllowed, ProblemError } from '../../base/http-problem.ts'
+import { notAllowed, ProblemError, problemsOf } from '../../base/http-problem.ts'
 import type { Owner } from '../../base/owner.ts'
 import type { Right } from '../../base/rights.ts'
 import { missingRight } from '../../base/service-rights.ts'
@@ -22,6 +22,10 @@ type Service = Pick<System, 'sources' | 'historyTopic' | 'callsTopic'>
 
 /** The most cached topic permissions of one service. Topic names come from clients, so the cache needs a bound. */
 const CACHED_MAX = 10_000
+
+const problem = problemsOf({
+  'fenced-target': { status: 409, title: 'The target topic requires a fencing token' },
+})
 
 /** The access of one service to topics: its own internal topics as `SERVICE`, and all others as an owner. */
 export class BrokerServiceAccess implements ServiceAccess {
@@ -59,11 +63,13 @@ export class BrokerServiceAccess implements ServiceAccess {
     const hasTopic = (name: string): boolean => this.#metadata.image.topics.has(name)
     const missing = missingRight(rights, hasTopic, request.may, request.sees)
     if (missing !== null) throw new ProblemError(notAllowed(request, missing))
+    const error = this.#owners.fencedTargetError(rights)
+    if (error !== null) throw new ProblemError(problem('fenced-target', error))
     return this.#owners.ownerOf(request, rights)
   }
 
   sourceDenial(topicId: Uuid): string | null {
-    const definition = this.#owners.isEnforced ? this.#definitionOf(topicId) : null
+    const definition = this.#owners.canPause ? this.#definitionOf(topicId) : null
     return definition && this.denialOf(definition.owner, definition.rights, itself)
   }
 
@@ -106,7 +112,7 @@ export class BrokerServiceAccess implements ServiceAccess {
   #allows(actor: Actor, operation: TopicOperation, name: string): boolean {
     if (actor === SERVICE) return this.ownTopics.includes(name)
     if (isInternalTopic(name)) return false
-    if (!this.#owners.isEnforced) return true
+    if (!this.#owners.canPause) return true
     const known = this.#rights[operation]
     let rights = known.get(name)
     if (rights === undefined) {

@@ -141,7 +141,7 @@ export class Systems {
     })
     this.hosts.set(system.name, open)
     await topic.serve(open)
-    if (system.hasWorkers) this.#awaited.push(new AwaitedRecords(open, environment, this.owners.isEnforced))
+    if (system.hasWorkers) this.#awaited.push(new AwaitedRecords(open, environment, this.owners))
     const readers = system.sources && new SourceReaders(open, topic, system.sources, { ...hosting, access })
     this.pauses.watch(system.name, function* () {
       yield* open.statuses()

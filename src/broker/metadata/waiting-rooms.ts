@@ -1,4 +1,5 @@
-import { delayedTargetOf } from '../options/topic-config.ts'
+import { delayTopicRights, fencedTargetError } from '../../base/service-rights.ts'
+import { delayedTargetOf, requiresFence } from '../options/topic-config.ts'
 import { isReservedTopic } from './internal-topics.ts'
 import type { MetadataImage } from './metadata-image.ts'
 import { topicNameFault } from './topic-name.ts'
@@ -25,6 +26,12 @@ export class WaitingRooms {
     if (fault !== null) return `delayed.target: ${fault}`
     if (isReservedTopic(target))
       return `delayed.target cannot be ${target}: only brokers can write to that internal topic`
+    // An unchanged target is accepted, so that the other configs of a paused delay topic can be changed.
+    const fenced =
+      target === this.#targetOf(name)
+        ? null
+        : fencedTargetError(delayTopicRights(name, target), this.#requiresFence)
+    if (fenced !== null) return `delayed.target: ${fenced}`
     const way = [name]
     for (let next: string | null = target; next !== null; next = this.#targetOf(next)) {
       // The client may not be allowed to describe the topics after the target.
@@ -34,6 +41,11 @@ export class WaitingRooms {
         return `delayed.target would create a delivery loop between topics: ${way.join(' -> ')}`
     }
     return null
+  }
+
+  readonly #requiresFence = (name: string): boolean => {
+    const topic = this.#image.topics.get(name)
+    return topic !== undefined && requiresFence(topic.configs)
   }
 
   #targetOf(name: string): string | null {

@@ -47,7 +47,7 @@ const PAUSED: SystemMetric = {
   name: 'millrace_service_paused_definitions',
   type: 'gauge',
   labels: ['service'],
-  help: 'Definitions (such as webhooks, schedules or delay topics) that are paused because their owner lacks a permission.',
+  help: 'Definitions (such as webhooks, schedules or delay topics) that are paused because their owner lacks a permission or their target topic has fence.required.',
 }
 
 /** The metric of paused definitions. `monitor` is null if the broker hosts no services. */

@@ -144,7 +144,7 @@ export function sourceConfigOf(overrides: ReadonlyMap<string, string>): SourceSe
   const cached = sourceConfigs.get(overrides)
   if (cached !== undefined) return cached
   const config = {
-    isCounted: isCounted(overrides),
+    isCounted: isEnabled('counter.enable', overrides),
     delayedTarget: delayedTargetOf(overrides),
     counterOwner: ownerIn(overrides.get(OWNER_CONFIGS.counter)),
     delayedOwner: ownerIn(overrides.get(OWNER_CONFIGS.delayed)),
@@ -162,13 +162,19 @@ function ownerIn(text: string | undefined): Owner | undefined {
   }
 }
 
-function isCounted(overrides: ReadonlyMap<string, string>): boolean {
-  const parsed = parseOption(
-    'counter.enable',
-    topicOptions['counter.enable'],
-    overrides.get('counter.enable') ?? 'false',
-  )
+function isEnabled(
+  name: 'counter.enable' | 'fence.required',
+  overrides: ReadonlyMap<string, string>,
+): boolean {
+  const text = overrides.get(name)
+  if (text === undefined) return false
+  const parsed = parseOption(name, topicOptions[name], text)
   return 'value' in parsed && parsed.value
+}
+
+/** Returns whether a topic has `fence.required`. No broker default sets it. */
+export function requiresFence(overrides: ReadonlyMap<string, string>): boolean {
+  return isEnabled('fence.required', overrides)
 }
 
 /** The target of a waiting room with these overrides; null: it is none. No default of the broker makes one. */

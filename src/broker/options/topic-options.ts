@@ -200,7 +200,7 @@ export const topicOptions = {
   ),
   'fence.required': boolean(
     'false',
-    'Rejects records that carry a stale fencing token for a distributed lock, like fence.enable, and also records without the fence.lock and fence.token headers.',
+    'Rejects records that carry a stale fencing token for a distributed lock, like fence.enable, and also records without the fence.lock and fence.token headers. Built-in services cannot write to such a topic.',
     { dynamic: true, own: true },
   ),
   durability: string(

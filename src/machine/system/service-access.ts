@@ -10,8 +10,8 @@ export const SERVICE = 'service'
 export type Actor = Owner | undefined | typeof SERVICE
 
 /**
- * Returns why a definition is paused, or null if its owner has all permissions that `rightsOf` lists. The result is cached by
- * the identity of `definition` until permissions change, so `definition` must be immutable.
+ * Returns why a definition is paused, or null if its owner has all permissions that `rightsOf` lists and no target topic
+ * has `fence.required`. The result is cached by the identity of `definition` until either changes, so `definition` must be immutable.
  */
 export type DenialOf = <Definition extends object>(
   owner: Owner | undefined,
@@ -31,7 +31,7 @@ export interface ServiceAccess {
   readonly version: number
   /**
    * Checks that the client has the permissions that a definition needs, and returns the owner to store with it.
-   * @throws ProblemError with status 403 if a permission is missing
+   * @throws ProblemError with status 403 if a permission is missing, or 409 if a target topic has `fence.required`
    */
   authorize(request: SavingRequest, rights: readonly Right[]): Owner | undefined
   readonly denialOf: DenialOf
