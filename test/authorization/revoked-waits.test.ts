@@ -5,13 +5,15 @@ import type { WireClient } from '../support/wire-client.ts'
 import { loggedIn } from './logged-in.ts'
 import { OwnerRig } from './owner-rig.ts'
 
-const REBALANCE_DELAY_MS = 10_000
+const REBALANCE_DELAY_MS = 6_000
+const SESSION_MS = 10_000
 const KEYED = { 'idempotency-key': 'job' }
 
 let rig: OwnerRig
 beforeAll(async () => {
   rig = await OwnerRig.start(1, {
     'group.initial.rebalance.delay.ms': String(REBALANCE_DELAY_MS),
+    'connections.max.reauth.ms': String(SESSION_MS),
     'offsets.topic.num.partitions': '1',
   })
 })
@@ -76,7 +78,8 @@ it.each(['permission', 'user'])(
 
 it.each([
   ['permission', ERROR_CODES.GROUP_AUTHORIZATION_FAILED],
-  ['user', 'closed'],
+  ['user', ERROR_CODES.COORDINATOR_NOT_AVAILABLE],
+  ['session', ERROR_CODES.COORDINATOR_NOT_AVAILABLE],
 ])('a JoinGroup that lost its %s during the rebalance returns no members', async (lost, expected) => {
   const user = `member-${lost}`
   await rig.addUser(user, `read group ${lost}`)
@@ -84,6 +87,7 @@ it.each([
     client.call('FindCoordinator', 1, { ...defaultFindCoordinatorRequest(), key: lost })
   await rig.eventually('the coordinator', async () => (await rig.kafka('admin', find)).errorCode === 0)
   const client = await rig.cluster.done(loggedIn(rig.cluster.members[0]!.broker.port, user))
+  if (lost === 'session') await rig.cluster.pass(SESSION_MS - REBALANCE_DELAY_MS / 2)
   const joined = client.call('JoinGroup', 3, {
     ...defaultJoinGroupRequest(),
     groupId: lost,
@@ -92,18 +96,14 @@ it.each([
     protocolType: 'test',
     protocols: [{ name: 'test', metadata: Buffer.alloc(0) }],
   })
-  const result = joined.then(
-    ({ errorCode }) => errorCode,
-    () => 'closed',
-  )
   const describe = (admin: WireClient) =>
     admin.call('DescribeGroups', 0, { groups: [lost], includeAuthorizedOperations: false })
   await rig.eventually(
     'the member',
     async () => (await rig.kafka('admin', describe)).groups[0]!.members.length === 1,
   )
-  await revoke(lost, user, `read group ${lost}`)
+  if (lost !== 'session') await revoke(lost, user, `read group ${lost}`)
   await rig.cluster.pass(REBALANCE_DELAY_MS)
-  expect(await rig.cluster.done(result)).toBe(expected)
+  expect(await rig.cluster.done(joined)).toMatchObject({ errorCode: expected, members: [] })
   client.close()
 })

@@ -1,4 +1,5 @@
 import { ownCopy } from '../../../base/bytes.ts'
+import type { Environment } from '../../../base/environment.ts'
 import type { Refused } from '../../../machine/answers.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
@@ -10,7 +11,7 @@ import {
   defaultSyncGroupResponse,
 } from '../../../protocol/generated/index.ts'
 import type { JoinCommand, JoinReply, SyncCommand, SyncReply } from '../../coordinator/groups/group-types.ts'
-import { CLOSE_CONNECTION, type Handler, type RequestContext } from '../../net/handler.ts'
+import type { ConnectionInfo, Handler, RequestContext } from '../../net/handler.ts'
 import type { GroupApiPorts } from './ports.ts'
 import { refusalCode } from './refusal-codes.ts'
 
@@ -25,6 +26,18 @@ const LEAVE_LIST_SINCE = 3
 const WAITING_BYTES = 1024
 
 type Ports = Pick<GroupApiPorts, 'coordinator'>
+type WaitingPorts = Pick<GroupApiPorts, 'coordinator' | 'environment'>
+
+/** Replaces the result of a wait with a retriable error if the client's SASL session has expired or was revoked meanwhile. */
+function withinSession<Reply>(
+  reply: Reply,
+  { session }: ConnectionInfo,
+  environment: Environment,
+): Reply | Refused {
+  const hasEnded =
+    session !== undefined && (session.isRevoked?.() === true || environment.monotonicMs() >= session.endsMs)
+  return hasEnded ? { refused: 'unavailable' } : reply
+}
 
 /**
  * JoinGroup: answers when the generation begins (F2, F4): that can take as long as the rebalance timeout, and meanwhile
@@ -36,16 +49,14 @@ type Ports = Pick<GroupApiPorts, 'coordinator'>
  * - 7: where there is no protocol its name is null; before, it is empty.
  * - 9: a leader that comes back can be told to leave the assignment as it is (F11).
  */
-export function joinGroupHandler({ coordinator }: Ports): Handler<'JoinGroup'> {
+export function joinGroupHandler({ coordinator, environment }: WaitingPorts): Handler<'JoinGroup'> {
   return (request, context) => {
     const { apiVersion, connection } = context
     const { memberId } = request
     if (!context.waits(WAITING_BYTES)) return joinResponse({ refused: 'overloaded' }, memberId, apiVersion)
     return coordinator
       .submit<'join'>(joinCommand(request, context), connection)
-      .then((reply) =>
-        connection.session?.isRevoked?.() ? CLOSE_CONNECTION : joinResponse(reply, memberId, apiVersion),
-      )
+      .then((reply) => joinResponse(withinSession(reply, connection, environment), memberId, apiVersion))
   }
 }
 
@@ -101,7 +112,7 @@ function joinResponse(
  * Versions:
  * - 5: the member has to say which protocol it believes in.
  */
-export function syncGroupHandler({ coordinator }: Ports): Handler<'SyncGroup'> {
+export function syncGroupHandler({ coordinator, environment }: WaitingPorts): Handler<'SyncGroup'> {
   return (request, context) => {
     const { apiVersion, connection } = context
     if (
@@ -112,7 +123,7 @@ export function syncGroupHandler({ coordinator }: Ports): Handler<'SyncGroup'> {
     if (!context.waits(WAITING_BYTES)) return syncResponse({ refused: 'overloaded' })
     return coordinator
       .submit<'sync'>(syncCommand(request), connection)
-      .then((reply) => (connection.session?.isRevoked?.() ? CLOSE_CONNECTION : syncResponse(reply)))
+      .then((reply) => syncResponse(withinSession(reply, connection, environment)))
   }
 }
 
