@@ -108,12 +108,7 @@ export function schedulerRoutes(schedules: Schedules): readonly HttpRoute[] {
       ...DOCS.deleteSchedule,
       answers: { 200: SCHEDULE },
       isVersioned: true,
-      handle: (request) =>
-        submit(
-          schedules,
-          { kind: 'delete', id: idOf(request), client: schedules.userOf(request), ...conditionOf(request) },
-          request,
-        ),
+      handle: (request) => remove(schedules, request),
     },
     {
       method: 'GET',
@@ -164,6 +159,11 @@ async function submit(
       `cannot delete schedule ${command.id} because a schedule that you may not describe depends on it: ask an administrator to delete or change that schedule`,
     )
   return fault(reply, command.id)
+}
+
+function remove(schedules: Schedules, request: HttpRequest): Promise<HttpAnswer> {
+  const client = schedules.userOf(request)
+  return submit(schedules, { kind: 'delete', id: idOf(request), client, ...conditionOf(request) }, request)
 }
 
 async function show(schedules: Schedules, request: HttpRequest): Promise<HttpAnswer> {

@@ -40,9 +40,10 @@ export class SharedTimes {
 
   /** Returns why the schedule never runs. Returns null if it can run, or if this turn has no steps left to find out. */
   problemOf(child: HeldSchedule, now: SystemNow): string | null {
-    const { all: parents = [], any = [] } = child.definition.depends_on ?? {}
+    const parents = child.definition.depends_on?.all ?? []
+    const alternatives = child.definition.depends_on?.any ?? []
     const isDeleted = ({ id }: { readonly id: string }): boolean => this.#held.get(id) === undefined
-    const deleted = any.length > 0 && any.every(isDeleted) ? any[0] : parents.find(isDeleted)
+    const deleted = parents.find(isDeleted) ?? (alternatives.every(isDeleted) ? alternatives[0] : undefined)
     if (deleted !== undefined)
       return `the dependency ${deleted.id} was deleted: create it again, or change depends_on`
     if (parents.length < 2) return null
