@@ -23,7 +23,12 @@ async function openWithBacklog() {
     'endpoint.request.memory.max.bytes': 2 * USER_BYTES_MAX,
   })
   const routes = new HttpRoutes()
-  routes.add({ method: 'POST', path: '/', needs: 'admission', handle: ({ body }) => jsonAnswer(200, body) })
+  routes.add({
+    method: 'POST',
+    path: '/',
+    needs: 'admission',
+    handle: ({ body }) => jsonAnswer(200, body as object),
+  })
   const listener = await HttpListener.open({
     ...{ host: '127.0.0.1', port: 0, routes, admission, entry: OPEN_ENTRY, isLoadedAtOnce: true },
     ...{ environment: systemEnvironment, logger: silentLogger },
