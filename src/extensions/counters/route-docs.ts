@@ -73,7 +73,7 @@ export const DOCS = {
   recountCounters: {
     summary: 'Verify counters',
     description:
-      'Recomputes up to 100,000 counters from the topic that feeds them and their increment history, and reports those whose stored value differs. No counter is changed. A broker runs one such recount at a time.',
+      'Recomputes up to 100,000 counters from the topic that feeds them and their increment history, and reports those whose stored value differs. No counter is changed. A broker runs one recount per user at a time, and four in total.',
     example: {
       parameters: WEB,
       response:

@@ -16,13 +16,14 @@ type Port = RoutePort<CounterCommand, CounterReply, CounterQuery>
 
 /** The most counters that are counted again at a time. */
 const RECOUNT_MAX = 100_000
+/** The most users whose recounts run at the same time. Each recount reads whole topics. */
+const USERS_MAX = 4
 /** The most names that a page has. */
 const PAGE_MAX = 1_000
 
 /** The HTTP route that counts the counters of a namespace again; see docs/guides/counters.md. */
 export function recountRoute(port: Port): HttpRoute {
-  // It reads whole topics: one at a time is enough.
-  let running: HttpRequest | null = null
+  const running = new Map<string, HttpRequest>()
   return {
     method: 'GET',
     path: '/v1/counter-namespaces/:namespace/recount',
@@ -40,14 +41,15 @@ export function recountRoute(port: Port): HttpRoute {
       const { name, prefix = '' } = request.query
       const fault = nameFault(namespace, name)
       if (fault !== null) return problem('bad-request', fault)
-      if (running !== null)
+      const user = request.principal.name
+      if (running.has(user) || running.size === USERS_MAX)
         return problem(
           'not-ready',
-          'another recount (verification of counter values) is running on this broker; try again when it has finished',
+          `another recount (verification of counter values) is running: a broker runs one per user, and ${USERS_MAX} in total; try again when it has finished`,
         )
-      running = request
+      running.set(user, request)
       const end = (): void => {
-        if (running === request) running = null
+        if (running.get(user) === request) running.delete(user)
       }
       request.aborted.addEventListener('abort', end)
       const begun = await begin(port, namespace, name, prefix, request).catch((error: unknown) => {
