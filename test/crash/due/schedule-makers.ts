@@ -68,14 +68,16 @@ export class ScheduleMakers {
 
   /** Asks until somebody answers. That a schedule is gone is an answer to its deletion, which may be asked for twice. */
   async #ask(method: string, id: string, body?: object): Promise<HttpReply> {
+    // Without a key, an attempt that a frozen broker received could create the schedule again after its deletion.
+    const asked = body === undefined ? {} : { body, headers: { 'idempotency-key': id } }
     for (;;) {
       const address = someOf(this.#http, this.#random)
-      const asked = body === undefined ? {} : { body }
       const answer = (await askHttp(address, method, `schedules/${id}`, asked)) ?? UNHEARD
       const isDone = answer.status < 300 || (method === 'DELETE' && answer.status === 404)
       if (isDone) this.answered++
       if (isDone || this.#isAbandoned) return answer
-      if (answer.status < 500) throw new Error(`${method} ${id}: ${JSON.stringify(answer)}`)
+      const isInProgress = JSON.stringify(answer.body).includes('idempotency-key-in-progress')
+      if (answer.status < 500 && !isInProgress) throw new Error(`${method} ${id}: ${JSON.stringify(answer)}`)
       await sleep(REFUSED_PAUSE_MS)
     }
   }
