@@ -127,7 +127,10 @@ export class BrokerHost {
     const { process, beforeStart } = this
     this.beforeStart = null
     if (beforeStart === null) this.#launch()
-    else beforeStart().then(() => process.isAlive && this.#launch(), this.#setting.failed)
+    else
+      beforeStart()
+        .catch(unlessInjected)
+        .then(() => process.isAlive && this.#launch(), this.#setting.failed)
   }
 
   #launch(): void {
@@ -307,4 +310,9 @@ export class BrokerHost {
       ended()
     })
   }
+}
+
+/** An injected disk error can interrupt the damaging of files. The broker then starts with the damage done so far. */
+function unlessInjected(error: unknown): void {
+  if (!String(error).includes('injected failure')) throw error
 }
