@@ -151,7 +151,7 @@ export class FairQueue {
     this.#acceptedCount = acceptedCount
     // Only a queue with saved time can use more than its share of a turn.
     const sliceMs = Math.max(turnMs, Number.EPSILON)
-    const earnedMs = Math.max(TURN_MS, this.#first === null ? outsideMs / 2 : 0) / activeCount
+    const earnedMs = Math.max(TURN_MS, this.#first === null ? outsideMs : 0) / activeCount
     this.#creditMs = Math.min(SAVED_MS_MAX, Math.max(-DEBT_MS_MAX, this.#creditMs - usedMs) + earnedMs)
     const units = Math.min(Math.min(this.#creditMs, sliceMs) / this.#msPerUnit, TURN_UNITS / activeCount)
     this.#unitsLeft = this.#creditMs > 0 ? Math.ceil(units) : 0
