@@ -3,7 +3,7 @@ import { ambushLeaders, ambushReassignment, callOffMove, handOverInVain, pathsOf
 import type { BrokerHost } from './broker-host.ts'
 import type { ClusterClient } from './cluster-client.ts'
 import { flipBit, loseBatch, loseDisk } from './disk-losses.ts'
-import { damageDerivedFiles, damageRecords } from './file-damage.ts'
+import { damageBatchHeader, damageDerivedFiles, damageRecords } from './file-damage.ts'
 import type { World } from './world.ts'
 
 /** A kind of fault: what happens, and what is done `ms` later to undo it. */
@@ -70,6 +70,12 @@ const FAULTS: readonly Fault[] = [
     weight: 8,
     isPossible: ({ scenario }) => scenario.disks === 'damage',
     begin: damageRecords,
+  },
+  {
+    name: 'damaged batch header',
+    weight: 3,
+    isPossible: ({ scenario }) => scenario.disks === 'damage',
+    begin: damageBatchHeader,
   },
   { name: 'damaged derived files', weight: 8, begin: damageDerivedFiles },
   { name: 'changed addresses', weight: 4, begin: changeAddresses },

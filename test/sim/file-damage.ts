@@ -1,3 +1,4 @@
+import { BATCH_HEADER_BYTES, batchBytes } from '../../src/protocol/record-batch.ts'
 import { JOURNAL_NAME } from '../../src/storage/files/file-names.ts'
 import type { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import type { BrokerHost } from './broker-host.ts'
@@ -8,6 +9,9 @@ const ROOT = '/data'
 const DERIVED = ['.index', '.timeindex', '.txnindex', '.txnindex', '0.snapshot', '-checkpoint', '.json']
 /** A journal of this size has synced frames after its first quarter, so damage there is not a torn write. */
 const JOURNAL_BYTES_MIN = 2_000
+
+/** Positions in a batch that its CRC does not cover: the base offset, the length, the leader epoch and the magic byte. */
+const UNPROTECTED_BYTES = [0, 4, 6, 7, 7, 7, 7, 10, 11, 14, 15, 16]
 
 type Damage = 'lost' | 'flipped' | 'truncated' | 'zeroed'
 const DAMAGES: readonly Damage[] = ['lost', 'lost', 'flipped', 'flipped', 'truncated', 'zeroed']
@@ -39,9 +43,7 @@ export function damageRecords(world: World): () => void {
   return restartWith(world, host, async (disk) => {
     const files = await filesIn(disk)
     const segments = files.filter((path) => path.endsWith('.log'))
-    const closed = segments.filter(
-      (path, index) => directoryOf(path) === directoryOf(segments[index + 1] ?? ''),
-    )
+    const closed = closedSegmentsOf(segments)
     const choice = world.random()
     const segment = pick(world, choice < 0.7 ? closed : segments)
     if (segment === undefined) return
@@ -63,6 +65,35 @@ export function damageRecords(world: World): () => void {
       world.counted('a file is damaged: partition.metadata')
     }
   })
+}
+
+/** Like `damageRecords`, but flips a header bit that no CRC covers. A flip at a random position rarely hits one. */
+export function damageBatchHeader(world: World): () => void {
+  const host = world.hosts[world.habits.rottenDisk]!
+  return restartWith(world, host, async (disk) => {
+    const segments = (await filesIn(disk)).filter((file) => file.endsWith('.log'))
+    const closed = closedSegmentsOf(segments)
+    const path = pick(world, world.random() < 0.7 ? closed : segments)
+    if (path === undefined) return
+    const bytes = disk.peek(path)
+    const starts: number[] = []
+    for (let at = 0; at + BATCH_HEADER_BYTES <= bytes.length; at += batchBytes(bytes, at)) {
+      if (batchBytes(bytes, at) < BATCH_HEADER_BYTES) break
+      starts.push(at)
+    }
+    // Damage to the last batch of a log cannot be distinguished from a torn write.
+    const start = pick(world, closed.includes(path) ? starts : starts.slice(0, -1))
+    if (start === undefined) return
+    const at = start + pick(world, UNPROTECTED_BYTES)!
+    const mask = 1 << Math.floor(world.random() * 8)
+    disk.poke(path, at, Buffer.from([bytes[at]! ^ mask]))
+    world.events.add(host.name, `${path} is flipped at byte ${start}+${at - start}: ${bytes[at]} ^ ${mask}`)
+    world.counted('a batch header is damaged')
+  })
+}
+
+function closedSegmentsOf(segments: readonly string[]): string[] {
+  return segments.filter((path, index) => directoryOf(path) === directoryOf(segments[index + 1] ?? ''))
 }
 
 /** Removes the Raft journal of a broker that is down, or flips a bit in a frame that was synced long ago. */

@@ -15,6 +15,7 @@ import type { Log } from '../log/log.ts'
 import type { LogContext } from '../log/log-context.ts'
 import type { LogSegments } from '../log/log-segments.ts'
 import { checkComplete } from '../log/missing-records.ts'
+import { OffsetOrder } from '../log/offset-order.ts'
 import { Segment } from '../log/segment.ts'
 import type { TransactionIndex } from '../log/transaction-index.ts'
 import {
@@ -432,7 +433,9 @@ export class LogCompaction {
       let step = 'on' as Step
       let sliceStartMs = 0
       const unpacked = new UnpackedBatch()
+      const order = new OffsetOrder(segment)
       const each = (buffer: Buffer, position: number, filePosition: number): boolean => {
+        order.check(buffer, position, filePosition)
         const nowMs = this.#nowMs()
         // Another chunk: others have run while it was read.
         if (position === 0) sliceStartMs = nowMs
@@ -461,9 +464,7 @@ export class LogCompaction {
     const dueMs = ((this.#readBytes + this.#writtenBytes) / bytesPerSecondMax) * 1000
     const waitMs = Math.ceil(this.#startedMs + dueMs - this.#nowMs())
     if (waitMs <= 1) return
-    await new Promise<void>((resolve) => {
-      this.#context.environment.setTimer(Math.min(waitMs, 1000), resolve)
-    })
+    await new Promise<void>((resolve) => this.#context.environment.setTimer(Math.min(waitMs, 1000), resolve))
   }
 
   #checkStopped(run: CompactionRun): void {

@@ -437,6 +437,7 @@ class Search {
         const { position, fault } = await scanSegment(file, at, byteLength, {
           expectedOffset: this.#nextOffset,
           allowsGaps: this.#group.hasGaps || this.#group.cleanedEnd !== null,
+          endOffset: nextBase ?? undefined,
           epochFits: (baseOffset, epoch) =>
             (nextBase === null || baseOffset < nextBase) && this.#group.marks.allows(epoch, baseOffset),
           rewrites: false,
@@ -452,7 +453,9 @@ class Search {
         if (fault === null || isRoom) return
         // A batch with another offset than the next may be whole: what is before it is missing.
         const from = fault === 'bad-offset' ? position : position + 1
-        const beyond = await searchBeyond(file, from, byteLength, this.#nextOffset, true)
+        let beyond = await searchBeyond(file, from, byteLength, this.#nextOffset, true)
+        while (nextBase !== null && beyond.validBeyond !== null && beyond.validBeyond > nextBase)
+          beyond = await searchBeyond(file, beyond.firstPosition! + 1, byteLength, this.#nextOffset, true)
         at = beyond.firstPosition ?? byteLength
         if (at > position) plan.dropped.push({ start: position, end: at })
         const resumed = beyond.firstOffset ?? nextBase

@@ -194,6 +194,7 @@ class PartitionCheck {
       const found = await scanSegment(file, at, segment.byteLength, {
         expectedOffset: this.#nextOffset,
         allowsGaps: true,
+        endOffset: this.#segments[index + 1]?.baseOffset,
         epochFits: () => true,
         rewrites: false,
         accept: (buffer, position) => {

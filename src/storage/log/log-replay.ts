@@ -4,6 +4,7 @@ import type { walkBatches } from './batch-walk.ts'
 import type { LogBatches } from './log-batches.ts'
 import { segmentIndexOf } from './log-reader.ts'
 import { checkComplete } from './missing-records.ts'
+import { OffsetOrder } from './offset-order.ts'
 import type { Segment } from './segment.ts'
 
 /** A function that is called for each batch of a replay, whole, at `position`; the bytes are borrowed during the call. */
@@ -11,7 +12,7 @@ export type ReplayVisitor = (buffer: Buffer, position: number) => void
 
 /**
  * Replays the batches from the one that holds `offset` up to `limit`, in order, and as much of them as `walk` reads;
- * others run after every chunk read. Throws StorageError `corrupt` if records are missing.
+ * others run after every chunk read. Throws StorageError `corrupt` if records are missing or out of order.
  */
 export async function replayBatches(
   batches: LogBatches,
@@ -55,7 +56,9 @@ async function replaySegment(
   const shared = await segment.file.hold()
   try {
     const start = await batches.reader.batchPosition(segment, offset)
-    const each = (buffer: Buffer, position: number): boolean => {
+    const order = new OffsetOrder(segment)
+    const each = (buffer: Buffer, position: number, filePosition: number): boolean => {
+      order.check(buffer, position, filePosition)
       if (batchBaseOffset(buffer, position) >= limit) return false
       visit(buffer, position)
       return true

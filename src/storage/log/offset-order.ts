@@ -3,24 +3,25 @@ import { StorageError } from '../files/storage-error.ts'
 import type { Segment } from './segment.ts'
 
 /**
- * The order of a log's batches, by which a wrong offset is found: offsets grow, and stay in their segment. The CRC does
- * not cover them, so a changed bit in one would have a reader pass over a batch, or wait at it for ever, and never hear
- * of it.
+ * Verifies that the offsets of a segment's batches increase and stay within the segment. A batch's CRC does not cover its
+ * base offset, so every pass over a segment file that acts on offsets needs this check.
  */
 export class OffsetOrder {
   readonly #segment: Segment
   #lastMin: number
   #baseMin: number
+  #checkedPosition = -1
 
   /** `lastMin`: what the last offset of the next batch is, at least. */
-  constructor(segment: Segment, lastMin: number) {
+  constructor(segment: Segment, lastMin = segment.baseOffset) {
     this.#segment = segment
     this.#lastMin = lastMin
     this.#baseMin = segment.baseOffset
   }
 
-  /** Throws StorageError `corrupt`. */
+  /** Throws StorageError `corrupt`. A caller that pauses at a batch may check it again. */
   check(buffer: Buffer, at: number, position: number): void {
+    if (position === this.#checkedPosition) return
     const base = batchBaseOffset(buffer, at)
     const last = batchLastOffset(buffer, at)
     if (last < this.#lastMin || base > last || last >= this.#segment.endOffset || base < this.#baseMin)
@@ -34,5 +35,6 @@ export class OffsetOrder {
       )
     this.#lastMin = last + 1
     this.#baseMin = last + 1
+    this.#checkedPosition = position
   }
 }

@@ -325,7 +325,7 @@ class LogOpening {
       const overlaps = before !== undefined && index > firstIndex && segment.baseOffset < before.endOffset
       const found = overlaps
         ? { position: 0, fault: 'bad-offset' as const }
-        : await this.#scanSegment(segment, start, fileBytes, index === this.#segments.length - 1)
+        : await this.#scanSegment(segment, start, fileBytes, this.#segments[index + 1]?.baseOffset)
       this.#scannedBytes += found.position - start
       this.#hasUnsynced ||= found.position > start || found.position === 0
       if (found.fault !== null) return this.#settle(index, found.position, found.fault)
@@ -340,13 +340,14 @@ class LogOpening {
     segment: Segment,
     start: number,
     fileBytes: number,
-    isLast: boolean,
+    endOffset: number | undefined,
   ): Promise<{ position: number; fault: ScanFault | null }> {
     const { group, config } = this.#request
     const rules: ScanRules = {
       expectedOffset: segment.endOffset,
       // Compaction leaves gaps, in segments that others follow.
-      allowsGaps: group === null || !isLast,
+      allowsGaps: group === null || endOffset !== undefined,
+      endOffset,
       epochFits: (baseOffset, epoch) => this.#epochFits(group, baseOffset, epoch),
       accept: (buffer, position) => {
         segment.add(buffer, position, config.indexIntervalBytes)
@@ -438,6 +439,7 @@ class LogOpening {
       )
     let { validBeyond, hasZeroBlock } = await search(segment, position)
     for (const later of this.#segments.slice(index + 1)) {
+      if (validBeyond !== null) validBeyond = Math.min(validBeyond, later.baseOffset)
       const found = await search(later, 0)
       if (found.validBeyond === null) continue
       validBeyond = Math.max(validBeyond ?? 0, found.validBeyond)

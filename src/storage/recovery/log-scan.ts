@@ -22,6 +22,8 @@ export interface ScanRules {
   /** Offset that the first batch must have, or at least have where gaps are legal. */
   readonly expectedOffset: number
   readonly allowsGaps: boolean
+  /** The base offset of the next segment, if there is one. A batch that follows a gap may not extend beyond it. */
+  readonly endOffset?: number | undefined
   epochFits(baseOffset: number, epoch: number): boolean
   /** A batch that is whole. */
   accept(buffer: Buffer, position: number): void
@@ -58,6 +60,15 @@ export async function scanSegment(
       fault = at + inChunk + needed > fileBytes ? shortFault(chunk, inChunk, count) : null
       if (fault !== null || inChunk + needed > count) break
       fault = batchFault(chunk, inChunk, expected, rules)
+      if (fault === null && batchBaseOffset(chunk, inChunk) > expected) {
+        // The gap may be a corrupt base offset, so the next header is needed too.
+        const end = Math.min(inChunk + needed + BATCH_HEADER_BYTES, fileBytes - at)
+        if (end > count) {
+          needed = end - inChunk
+          break
+        }
+        if (overlapsNext(chunk, inChunk, end, rules.endOffset)) fault = 'bad-offset'
+      }
       if (fault !== null) break
       rules.accept(chunk, inChunk)
       expected = batchNextOffset(chunk, inChunk)
@@ -106,6 +117,20 @@ function batchFault(chunk: Buffer, at: number, expected: number, rules: ScanRule
   return null
 }
 
+/** Whether a batch's offsets extend beyond `endOffset`, or into the next batch if its header lies before `end`. */
+function overlapsNext(
+  buffer: Buffer,
+  at: number,
+  end: number,
+  endOffset = Number.POSITIVE_INFINITY,
+): boolean {
+  const next = at + batchBytes(buffer, at)
+  const hasNext = next + BATCH_HEADER_BYTES <= end && batchMagic(buffer, next) === BATCH_MAGIC
+  return (
+    batchNextOffset(buffer, at) > Math.min(endOffset, hasNext ? batchBaseOffset(buffer, next) : endOffset)
+  )
+}
+
 function isZero(buffer: Buffer, start: number, end: number): boolean {
   for (let index = start; index < end; index++) if (buffer[index] !== 0) return false
   return true
@@ -127,7 +152,7 @@ export async function isRoomFrom(file: OpenFile, from: number, fileBytes: number
 /**
  * Searches behind a broken place for batches that are whole: at every byte, since lengths can't be trusted there.
  * Resolves to the offset behind the last one, where the first one begins, and whether a whole block of zeros lies before
- * it. `isFirstEnough` stops there. Batches of terms after `epochMax` are none.
+ * it. `isFirstEnough` stops there. It ignores batches of terms after `epochMax`, and batches that overlap the next one.
  */
 export async function searchBeyond(
   file: OpenFile,
@@ -186,7 +211,10 @@ function maybeBatch(chunk: Buffer, at: number, offsetMin: number, bytesLeft: num
 }
 
 async function readCandidate(file: OpenFile, position: number, byteLength: number): Promise<Buffer | null> {
-  const batch = Buffer.allocUnsafe(byteLength)
+  const bytes = Buffer.allocUnsafe(byteLength + BATCH_HEADER_BYTES)
+  const batch = bytes.subarray(0, byteLength)
   const count = await readUnlessBroken(file, batch, position)
-  return count === byteLength && checkBatchShape(batch, 0, byteLength) === null ? batch : null
+  if (count !== byteLength || checkBatchShape(batch, 0, byteLength) !== null) return null
+  const nextCount = await readUnlessBroken(file, bytes.subarray(byteLength), position + byteLength)
+  return overlapsNext(bytes, 0, byteLength + nextCount) ? null : batch
 }

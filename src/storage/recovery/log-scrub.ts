@@ -64,7 +64,7 @@ export class LogScrub {
       const scan = await scanSegment(shared.file, position, segment.byteLength, {
         expectedOffset: cursor.expectedOffset,
         allowsGaps: true,
-        // The CRC covers neither offset nor epoch: a batch whose offset leads out of the segment is none of it.
+        endOffset: segment.endOffset,
         epochFits: (baseOffset, epoch) =>
           baseOffset < segment.endOffset && this.#log.marks.allows(epoch, baseOffset),
         rewrites: false,

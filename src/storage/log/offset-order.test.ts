@@ -1,0 +1,82 @@
+import { describe, expect, it } from 'vitest'
+import { flush, kept, type Opened, openCompacted } from '../../../test/support/compacted-log.ts'
+import { appendKeyed, compact, readCommitted } from '../../../test/support/compaction.ts'
+import { openDirectory } from '../../../test/support/storage.ts'
+import { batchBytes } from '../../protocol/record-batch.ts'
+import { lossesOf } from '../inspection/accepted-loss.ts'
+import { type Corruption, LogScrub } from '../recovery/log-scrub.ts'
+
+const RECORDS = 3
+const BATCHES = 10
+
+/** A log of several segments, in which one bit of a base offset in the second segment is flipped. */
+async function damagedLog(batch: number, bit: number, mayHaveGaps: boolean, batchCount: number) {
+  const opened: Opened = await openCompacted()
+  const { log, producers, fileSystem } = opened
+  for (let index = 0; index < batchCount; index++) {
+    const records = Array.from({ length: RECORDS }, (_, at) => ({ key: `k${index}-${at}`, value: 'v' }))
+    appendKeyed(log, producers, records)
+  }
+  await flush(opened)
+  await log.beginSegment()
+  if (mayHaveGaps) await log.batches.context.journal.durable(log.batches.allowGaps())
+  const segment = log.batches.segments.list[1]!
+  const bytes = fileSystem.peek(segment.logPath)
+  expect(segment.endOffset - segment.baseOffset).toBe(4 * RECORDS)
+  const at = batch * batchBytes(bytes, 0) + 7 - (bit >> 3)
+  fileSystem.poke(segment.logPath, at, Buffer.from([bytes[at]! ^ (1 << (bit & 7))]))
+  return { ...opened, segment, offset: segment.baseOffset + batch * RECORDS }
+}
+
+describe.each([0, 1, 2, 3, 4, 20, 55, 63])('a flip of bit %i in a base offset', (bit) => {
+  async function* damagedLogs(batchCount = BATCHES) {
+    for (const mayHaveGaps of [false, true])
+      for (const batch of [0, 1, 2, 3]) yield await damagedLog(batch, bit, mayHaveGaps, batchCount)
+  }
+
+  it('fails a replay', async () => {
+    for await (const { log } of damagedLogs())
+      await expect(log.forEachBatchFrom(0, () => {})).rejects.toMatchObject({ fault: 'corrupt' })
+  })
+
+  it('fails a compaction', async () => {
+    for await (const opened of damagedLogs())
+      await expect(compact(opened.log, opened.producers, kept(opened))).rejects.toMatchObject({
+        fault: 'corrupt',
+      })
+  })
+
+  it('is not mistaken for a torn write after a crash', async () => {
+    // Recovery scans the newest segment that has records, and all of it if its index is missing.
+    for await (const { fileSystem, segment, offset } of damagedLogs(8)) {
+      await fileSystem.unlink(`${segment.path}.index`)
+      const log = (await openDirectory(fileSystem.kill())).get('t', 0)!
+      expect(log.damage).toMatchObject({ fault: 'corrupt' })
+      expect(log.endOffset).toBe(offset)
+      expect(log.replica.claim?.offset).toBe(segment.endOffset)
+    }
+  })
+
+  it('costs only its own batch when the operator accepts the loss', async () => {
+    for await (const { fileSystem, directory, offset } of damagedLogs()) {
+      await directory.close()
+      for (const loss of await lossesOf(fileSystem, '/data')) await loss.accept()
+      const records = await readCommitted((await openCompacted(fileSystem)).log)
+      const offsets = Array.from({ length: BATCHES * RECORDS }, (_, index) => index)
+      offsets.splice(offset, RECORDS)
+      expect(records.map((record) => record.offset)).toEqual(offsets)
+    }
+  })
+
+  it("is found by a scrub, which marks the batch's true offsets as corrupt", async () => {
+    for await (const { log, segment, offset } of damagedLogs()) {
+      const scrub = new LogScrub(log)
+      const cursor = scrub.begin(segment)
+      const found: Corruption[] = []
+      while ((await scrub.step(cursor, (corruption) => found.push(corruption))) > 0);
+      expect(found).toHaveLength(1)
+      expect(found[0]!.baseOffset).toBeLessThanOrEqual(offset)
+      expect(found[0]!.endOffset).toBeGreaterThanOrEqual(offset + RECORDS)
+    }
+  })
+})
