@@ -45,3 +45,23 @@ describe('a broker that stops', () => {
     expect(third!.partition!.replica.isLed).toBe(true)
   })
 })
+
+it.each(['times out', 'loses its only successor'])(
+  'accepts writes again after a transfer that %s',
+  async (ending) => {
+    const group = await ReplicaGroup.open(['1', '2', '3'])
+    const [first, second] = group.replicas
+    await group.elect(first!)
+    group.stop(second!, false)
+    group.produce(first!, 'a')
+    await group.pass()
+    const environment = new ManualEnvironment()
+    let mayLead = true
+    const done = handOver([first!.partition!], environment, 500, (node) => node === 2 && mayLead)
+    expect(first!.partition!.replica.isResigning).toBe(true)
+    mayLead = ending === 'times out'
+    environment.advance(mayLead ? 500 : 10)
+    await done
+    expect(first!.partition!.replica.consensus.role).toBe('leader')
+  },
+)

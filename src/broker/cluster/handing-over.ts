@@ -41,8 +41,8 @@ export class LeavingBrokers {
 }
 
 /**
- * Has others lead what is led here, so that clients need not wait for an election (Kafka's controlled shutdown). Resolves when
- * nothing is that another one could take over, or after `timeoutMs`. `mayLead` tells which brokers are there, and stay.
+ * Transfers the leadership of partitions to brokers for which `mayLead` is true, as in Kafka's controlled shutdown. Resolves
+ * when no more can be transferred, or after `timeoutMs`. Unfinished transfers are cancelled, because they block writes.
  */
 export async function handOver(
   partitions: Iterable<Partition>,
@@ -58,14 +58,16 @@ export async function handOver(
   for (;;) {
     const nowMs = environment.monotonicMs()
     for (const [replica, sinceMs] of leaving) {
-      const successor = replica.successorAmong(isFit)
-      if (successor === null) leaving.delete(replica)
-      else if (replica.role === 'leader') {
+      const successor = nowMs < endMs ? replica.successorAmong(isFit) : null
+      if (successor === null) {
+        if (sinceMs !== null && replica.role === 'resigning') replica.cancelTransfer()
+        leaving.delete(replica)
+      } else if (replica.role === 'leader') {
         replica.transferTo(successor)
         leaving.set(replica, nowMs)
       } else if (sinceMs !== null && nowMs - sinceMs > TRANSFER_MS_MAX) replica.cancelTransfer()
     }
-    if (leaving.size === 0 || nowMs >= endMs) return
+    if (leaving.size === 0) return
     await new Promise<void>((resolve) => environment.setTimer(LOOK_MS, resolve))
   }
 }
