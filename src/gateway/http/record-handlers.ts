@@ -139,6 +139,9 @@ export class RecordHandlers {
   ): AsyncGenerator<HttpEvent | null, boolean> {
     const traffic = request.traffic!
     const { memory } = traffic
+    // Partitions may have been added since the last page.
+    const current = await this.records.positions(topic, 'earliest', positions)
+    for (const [partition, offset] of current) positions.set(partition, offset)
     const page = await this.records.read(topic, positions, { ...WATCH, aborted: request.aborted, traffic })
     const bytes = page.jsonBytes > SMALL_PAGE_BYTES ? page.jsonBytes : 0
     // Streams leave half of the memory to the user's other requests.

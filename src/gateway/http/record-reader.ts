@@ -48,29 +48,33 @@ export class RecordReader {
     const deadlineMs = environment.monotonicMs() + limits.waitMs
     const { traffic } = limits
     await traffic.nextSlice(START_BYTES)
-    const lane = this.#takeLane()
     let next = positions
-    try {
-      for (;;) {
-        const leftMs = Math.max(0, deadlineMs - environment.monotonicMs())
-        const ask = () => this.#fetch(topic, next, leftMs, lane, limits)
-        const fetched = await this.#cluster.retrying({ topics: [topic] }, ask)
-        await traffic.nextSlice(fetched.reduce((sum, { bytes }) => sum + bytes.length, 0))
-        const page = await pageOf(fetched, next, limits.recordsMax)
-        traffic.chargeBytes('consume', quotaBytesOf(page.records))
-        if (page.records.length > 0 || leftMs === 0 || limits.aborted.aborted) return page
-        next = page.next
-      }
-    } finally {
-      this.#lanes.delete(lane)
+    for (;;) {
+      const leftMs = Math.max(0, deadlineMs - environment.monotonicMs())
+      const fetched = await this.#withLane((lane) =>
+        this.#cluster.retrying({ topics: [topic] }, () => this.#fetch(topic, next, leftMs, lane, limits)),
+      )
+      await traffic.nextSlice(fetched.reduce((sum, { bytes }) => sum + bytes.length, 0))
+      const page = await pageOf(fetched, next, limits.recordsMax)
+      traffic.chargeBytes('consume', quotaBytesOf(page.records))
+      if (page.records.length > 0 || leftMs === 0 || limits.aborted.aborted) return page
+      next = page.next
     }
   }
 
-  #takeLane(): number {
+  /**
+   * Reserves one set of connections for `work`. A read must not hold it while it waits in its user's queue: other users
+   * would have to open new connections, each with a TLS handshake and a login.
+   */
+  async #withLane<Result>(work: (lane: number) => Promise<Result>): Promise<Result> {
     let lane = 0
     while (this.#lanes.has(lane)) lane++
     this.#lanes.add(lane)
-    return lane
+    try {
+      return await work(lane)
+    } finally {
+      this.#lanes.delete(lane)
+    }
   }
 
   /** The outcomes of those partitions that have something. */

@@ -43,7 +43,9 @@ export class TopicRecords {
   readonly #environment: Environment
   readonly #own: OwnBroker
   readonly #lookedUpMs = new Map<string, number>()
-  readonly #draining = new AbortController()
+  /** The reads in progress. With `AbortSignal.any`, Node.js 20 would retain memory for every past read. */
+  readonly #reads = new Set<() => void>()
+  #isDraining = false
   #opening: Promise<Client> | null = null
 
   constructor(own: OwnBroker, environment: Environment) {
@@ -53,7 +55,8 @@ export class TopicRecords {
 
   /** Ends what waits for records; what is written goes on. */
   drain(): void {
-    this.#draining.abort()
+    this.#isDraining = true
+    for (const abort of this.#reads) abort()
   }
 
   /** Ends everything that is under way. */
@@ -107,7 +110,12 @@ export class TopicRecords {
 
   /** Reads on from these positions. Nothing is read for whoever is gone, or once it drains. Throws ClientError. */
   async read(topic: string, positions: Positions, limits: PageLimits): Promise<Page> {
-    const aborted = AbortSignal.any([limits.aborted, this.#draining.signal])
+    const controller = new AbortController()
+    const aborted = controller.signal
+    const abort = (): void => controller.abort()
+    if (this.#isDraining || limits.aborted.aborted) abort()
+    this.#reads.add(abort)
+    limits.aborted.addEventListener('abort', abort)
     try {
       const client = await this.#open()
       await this.#check(client, topic, positions.keys())
@@ -115,12 +123,15 @@ export class TopicRecords {
     } catch (error) {
       if (aborted.aborted) return { records: [], next: positions, jsonBytes: 0 }
       throw error
+    } finally {
+      this.#reads.delete(abort)
+      limits.aborted.removeEventListener('abort', abort)
     }
   }
 
   /** Whether nothing more is read. */
   get isDraining(): boolean {
-    return this.#draining.signal.aborted
+    return this.#isDraining
   }
 
   #open(): Promise<Client> {
@@ -146,10 +157,10 @@ export class TopicRecords {
     if (nowMs - (this.#lookedUpMs.get(topic) ?? Number.NEGATIVE_INFINITY) > TOPIC_MS_MAX) {
       cluster.forgetTopic(topic)
       producer.forgetTopic(topic)
+      this.#lookedUpMs.set(topic, nowMs)
     }
     try {
       const { partitions } = await lookUp(cluster, topic)
-      this.#lookedUpMs.set(topic, nowMs)
       return partitions.length
     } catch (error) {
       this.#lookedUpMs.delete(topic)
