@@ -5,27 +5,30 @@ import { parseArgs } from 'node:util'
 import { startBroker } from '../support/broker-process.ts'
 import { outcomeOf } from '../support/child.ts'
 import { freePorts } from '../support/free-ports.ts'
+import { median } from '../support/statistics.ts'
 import { basic, cpuMsOf, peakMemoryMib, startSecuredBroker } from './secured-broker.ts'
 
 /** Compares the rate of HTTP limit checks over many keep-alive connections with the rate over 50. Needs wrk. */
 const { values } = parseArgs({
   options: {
     seconds: { type: 'string', default: '30' },
+    rounds: { type: 'string', default: '5' },
     connections: { type: 'string', default: '10000' },
     secure: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
   },
 })
 if (values.help) {
-  console.log(`npm run hostile:connections -- [--seconds 30] [--connections 10000] [--secure]
+  console.log(`npm run hostile:connections -- [--seconds 30] [--rounds 5] [--connections 10000] [--secure]
 
-Runs wrk with 50 connections and then with many. --secure uses TLS, a password and ACLs; the handshakes are part of the
-measured time. Fails if wrk reports an error, or the rate falls below 80 %. Needs an open file limit of 20,000.`)
+Alternates wrk between 50 connections and many. --secure uses TLS, a password and ACLs; the handshakes are part of the
+measured time. Fails if wrk reports an error, or the median rate is below 80 %. Needs an open file limit of 20,000.`)
   process.exit(0)
 }
 
 const USER = 'fleet'
 const FEW = '50'
+const SETTLE_SECONDS = 3
 const RATIO_MIN = 0.8
 const SCRIPT = `wrk.method = "POST"
 wrk.body = '{"name":"api","key":"k"}'
@@ -70,15 +73,24 @@ async function wrk(connections: string, seconds: number) {
 try {
   const seconds = Number(values.seconds)
   await wrk(FEW, Math.ceil(seconds / 5))
-  const few = await wrk(FEW, seconds)
-  const many = await wrk(values.connections, seconds)
-  const ratio = many.rate / few.rate
-  console.log(`${few.report}\n${many.report}`)
+  const ratios: number[] = []
+  let before = await wrk(FEW, Math.ceil(seconds / 2))
+  for (let round = 0; round < Number(values.rounds); round++) {
+    const many = await wrk(values.connections, seconds)
+    // Closing the connections must not lower the next rate.
+    await wrk(FEW, SETTLE_SECONDS)
+    const after = await wrk(FEW, Math.ceil(seconds / 2))
+    console.log(`${many.report}\n${after.report}`)
+    ratios.push((2 * many.rate) / (before.rate + after.rate))
+    if (before.hasErrors || many.hasErrors || after.hasErrors) process.exitCode = 1
+    before = after
+  }
+  const [middle, ...all] = [median(ratios), ...ratios].map((ratio) => (ratio * 100).toFixed(0))
   console.log(
-    `rate with ${values.connections} connections: ${(ratio * 100).toFixed(0)} % of the rate with ${FEW}`,
+    `rate with ${values.connections} connections: ${middle} % of the rate with ${FEW} (${all.join(', ')})`,
   )
   console.log(`peak memory of the broker: ${await peakMemoryMib(broker.pid)} MiB`)
-  if (few.hasErrors || many.hasErrors || !(ratio >= RATIO_MIN)) process.exitCode = 1
+  if (!(median(ratios) >= RATIO_MIN)) process.exitCode = 1
 } finally {
   await broker.stop()
   await rm(directory, { recursive: true, force: true })

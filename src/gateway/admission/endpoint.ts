@@ -90,6 +90,7 @@ export class Endpoint implements EndpointState {
     this.#accounts.set(user, account)
     account.slots.add(slot)
     slot.moveTo(account)
+    if (former.user === null) account.queue.connected()
     this.forgetIfUnused(former)
     this.connectionCount++
     return null

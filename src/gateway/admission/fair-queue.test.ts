@@ -4,7 +4,12 @@ import { FairQueue, REQUEST_UNITS } from './fair-queue.ts'
 
 /** An event loop whose turns and clock the test advances. */
 class Loop extends ManualEnvironment {
-  readonly scheduler = { environment: this, activeCount: 0, acceptedCount: 0 }
+  readonly scheduler = {
+    environment: this,
+    activeCount: 0,
+    acceptedCount: 0,
+    sparseSliceMs: Number.NEGATIVE_INFINITY,
+  }
   #callbacks: (() => void)[] = []
 
   override afterTurn(callback: () => void): void {
@@ -115,4 +120,30 @@ test('a user who sends little can use saved time beyond its share of a turn', ()
   for (let burst = 0; burst < 4; burst++) submit()
   loop.turns(1)
   expect(count).toBe(7)
+})
+
+test('a flood makes shorter turns while a sparse queue is in use, and full ones afterwards', () => {
+  const loop = new Loop()
+  loop.flood(0.125)
+  const meanTurnMs = (before?: () => void) => loop.turns(100, before).reduce((sum, ms) => sum + ms) / 100
+  const sparse = new FairQueue(loop.scheduler, () => 0)
+  const request = () => sparse.submit(REQUEST_UNITS, () => {})
+  loop.turns(400, request)
+  expect(meanTurnMs(request)).toBeLessThan(0.2)
+  expect(meanTurnMs(request)).toBeGreaterThan(0.05)
+  loop.advance(100)
+  expect(meanTurnMs()).toBeGreaterThan(0.9)
+})
+
+test("a backlog yields to its own user's new connections, and not to another user's", () => {
+  const loop = new Loop()
+  const [fleet, other] = [loop.flood(0.125), loop.flood(0.125)]
+  loop.turns(2_000, () => {
+    loop.scheduler.acceptedCount++
+    fleet.queue.connected()
+    loop.advance(0.125)
+  })
+  expect(other.usedMs).toBeGreaterThan(240)
+  expect(fleet.usedMs).toBeGreaterThan(25)
+  expect(fleet.usedMs).toBeLessThan(75)
 })

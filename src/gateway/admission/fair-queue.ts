@@ -12,6 +12,10 @@ const SAVED_MS_MAX = 20
 const DECAY = 0.7
 /** The jobs that a slice may always start, if it has the units for them. */
 const JOBS_MIN = 4
+/** A queue that has not been empty for this long is a bulk queue. Others are sparse, as in FQ-CoDel (RFC 8290). */
+const BULK_AFTER_MS = 100
+/** While a bulk queue yields, it earns this part of the time that passes outside its slices. */
+const YIELD_SHARE = 1 / 5
 
 /** Work is estimated in units. One unit is a small Redis command, or this many bytes of a request or response. */
 export const UNIT_BYTES = 256
@@ -25,6 +29,8 @@ export interface Scheduler {
   activeCount: number
   /** The number of connections accepted so far. */
   acceptedCount: number
+  /** The monotonic time at which a slice last left its queue empty. */
+  sparseSliceMs: number
 }
 
 interface Job {
@@ -52,7 +58,9 @@ export class FairQueue {
   #usedMs = 0
   #startedMs = 0
   #endedMs = Number.NEGATIVE_INFINITY
+  #backlogSinceMs: number | null = null
   #acceptedCount = 0
+  #hasNewConnection = false
   #isPlanned = false
   #isRunning = false
 
@@ -100,6 +108,11 @@ export class FairQueue {
     if (this.#isRunning) return
     this.#usedMs += ms
     this.#plan()
+  }
+
+  /** Reports a new connection of this user. The user's backlog then yields to connections that wait to be accepted. */
+  connected(): void {
+    this.#hasNewConnection = true
   }
 
   /** Two callbacks, because promises and ticks run between them: the time of a slice includes what its jobs await. */
@@ -151,10 +164,31 @@ export class FairQueue {
     this.#acceptedCount = acceptedCount
     // Only a queue with saved time can use more than its share of a turn.
     const sliceMs = Math.max(turnMs, Number.EPSILON)
-    const earnedMs = Math.max(TURN_MS, this.#first === null ? outsideMs : 0) / activeCount
+    const earnedMs = this.#earn(outsideMs) / activeCount
     this.#creditMs = Math.min(SAVED_MS_MAX, Math.max(-DEBT_MS_MAX, this.#creditMs - usedMs) + earnedMs)
     const units = Math.min(Math.min(this.#creditMs, sliceMs) / this.#msPerUnit, TURN_UNITS / activeCount)
     this.#unitsLeft = this.#creditMs > 0 ? Math.ceil(units) : 0
+  }
+
+  /**
+   * The time to share for the turn that just ended. A request needs several turns, and much of the work that a flood
+   * causes runs outside its slices. Bulk queues therefore yield while a sparse queue is in use, which shortens the turns.
+   */
+  #earn(outsideMs: number): number {
+    const nowMs = this.#endedMs
+    const hasNewConnection = this.#hasNewConnection
+    this.#hasNewConnection = false
+    if (this.#first === null) {
+      this.#backlogSinceMs = null
+      this.#scheduler.sparseSliceMs = nowMs
+      return Math.max(TURN_MS, outsideMs)
+    }
+    this.#backlogSinceMs ??= nowMs
+    const yieldedMs = Math.min(TURN_MS, outsideMs * YIELD_SHARE)
+    if (hasNewConnection) return yieldedMs
+    const isBulk = nowMs - this.#backlogSinceMs >= BULK_AFTER_MS
+    const isYielding = isBulk && nowMs - this.#scheduler.sparseSliceMs < BULK_AFTER_MS
+    return isYielding ? Math.max(TURN_MS * YIELD_SHARE, yieldedMs) : TURN_MS
   }
 
   readonly #continue = (): void => {

@@ -26,6 +26,7 @@ export interface HttpExchange {
   readonly isAdmitted: boolean
 }
 
+const NO_INPUT: readonly (Buffer | null)[] = []
 let idleSequence = 0
 
 /**
@@ -44,7 +45,8 @@ export class HttpConnection {
   #unqueuedCount = 0
   #isStarting = false
   /** Input that waits in the user's queue before it is parsed. null stands for the end of the input. */
-  readonly #unparsed: (Buffer | null)[] = []
+  #unparsed = NO_INPUT
+  readonly #push: Socket['push']
   /** Whether input is being parsed in a time slice that also covers the start of one request. */
   #hasSlice = false
   #idleSince = ++idleSequence
@@ -58,8 +60,13 @@ export class HttpConnection {
     // A client that is still sending its request may never finish it.
     slot.idleSince = () => (this.#isBusy ? null : this.#idleSince)
     socket.once('close', () => this.#closed())
-    const push = socket.push.bind(socket)
-    socket.push = (chunk: Buffer | null) => this.#arrived(chunk, push)
+    this.#push = socket.push.bind(socket)
+    socket.push = (chunk: Buffer | null) => this.#arrived(chunk)
+  }
+
+  /** Closes the connection unless a request is queued or in progress. */
+  closeIfIdle(): void {
+    if (this.#unparsed.length === 0 && this.unanswered.length === 0) this.#socket.destroy()
   }
 
   get #isBusy(): boolean {
@@ -70,28 +77,32 @@ export class HttpConnection {
    * Holds input back while the user's queue has a backlog. Parsing then counts toward the user's time, and the objects of
    * a request are not alive while it waits. Returns whether Node may read more, as `Readable.push` does.
    */
-  #arrived(chunk: Buffer | null, push: Socket['push']): boolean {
+  #arrived(chunk: Buffer | null): boolean {
     const { slot } = this
     const { queue } = slot.account
     const bytes = chunk?.length ?? 0
     const isFirst = this.#unparsed.length === 0
-    if (isFirst && (chunk === null || !queue.hasBacklog)) return push(chunk)
+    if (isFirst && (chunk === null || !queue.hasBacklog)) return this.#push(chunk)
     if (!slot.fits(bytes)) {
       // `receive` rejects the request.
-      this.#parse(push, false)
-      return push(chunk)
+      this.#parse(false)
+      return this.#push(chunk)
     }
-    this.#unparsed.push(chunk)
+    this.#unparsed = isFirst ? [chunk] : [...this.#unparsed, chunk]
     slot.add(bytes)
-    if (isFirst) queue.submit(REQUEST_UNITS + bytes / UNIT_BYTES, () => this.#parse(push, true))
+    if (isFirst) queue.submit(REQUEST_UNITS + bytes / UNIT_BYTES, this.#parseInSlice)
     return isFirst && this.#socket.readableLength === 0
   }
 
-  #parse(push: Socket['push'], hasSlice: boolean): void {
+  readonly #parseInSlice = (): void => this.#parse(true)
+
+  #parse(hasSlice: boolean): void {
+    const chunks = this.#unparsed
+    this.#unparsed = NO_INPUT
     this.#hasSlice = hasSlice
-    for (const chunk of this.#unparsed.splice(0)) {
+    for (const chunk of chunks) {
       this.slot.add(-(chunk?.length ?? 0))
-      if (!this.#socket.destroyed) push(chunk)
+      if (!this.#socket.destroyed) this.#push(chunk)
     }
     this.#hasSlice = false
   }

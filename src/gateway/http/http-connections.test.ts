@@ -1,6 +1,6 @@
 import { once } from 'node:events'
-import { connect, type Socket } from 'node:net'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { connect, Socket } from 'node:net'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { until } from '../../../test/support/turns.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
@@ -130,4 +130,17 @@ describe('requests that are sent without waiting for answers', () => {
     const flood = ask('/', 1_000).resume()
     await once(flood, 'close')
   })
+})
+
+it('closes a connection at the keep-alive timeout only if it has no request in progress', async () => {
+  const timers = vi.spyOn(Socket.prototype, 'setTimeout')
+  onTestFinished(() => timers.mockRestore())
+  const idle = ask('/')
+  expect(String(await once(idle, 'data'))).toContain('Keep-Alive: timeout=75')
+  ask('/waits')
+  await until(() => waitingCount === 1)
+  expect(timers.mock.calls).toEqual([[76_000], [76_000]])
+  const accepted = timers.mock.contexts as Socket[]
+  for (const socket of accepted) socket.emit('timeout')
+  expect(accepted.map(({ destroyed }) => destroyed)).toEqual([true, false])
 })

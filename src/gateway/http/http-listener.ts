@@ -39,6 +39,8 @@ export interface HttpListenerOptions extends EndpointOptions {
 }
 
 const KEEP_ALIVE_MS = 75_000
+/** An idle connection stays open a little longer than advertised, so that the client closes it first. */
+const KEEP_ALIVE_MARGIN_MS = 1_000
 const TIMEOUT_CHECK_MS_MAX = 1000
 
 /**
@@ -91,6 +93,7 @@ export class HttpListener {
     this.#browserCheck = new BrowserCheck(isRebindable ? (options.hostNames ?? []) : ['*'])
     this.#endedLogins = new EndedLogins(options.environment, this.#entrance, () => this.#unanswered())
     this.#server.on('clientError', refuse)
+    this.#server.on('timeout', (socket: Socket) => this.#connections.get(socket)?.closeIfIdle())
     this.#readers = this.#server.listeners('connection') as ((socket: Socket) => void)[]
     this.#server.removeAllListeners('connection').on('connection', (socket: Socket) => this.#accept(socket))
   }
@@ -186,6 +189,10 @@ export class HttpListener {
     // Node pauses its parser while responses are backed up, and fails the request with "Parse Error: Paused" if more
     // input reaches it. With a `data` listener, input passes through the stream, which holds it during a pause.
     socket.on('data', () => {})
+    // Node would create a keep-alive timer after each response. With thousands of connections, these timers live long
+    // enough to reach the old generation. One timer per socket is enough, because every read and write restarts it.
+    socket.setTimeout(KEEP_ALIVE_MS + KEEP_ALIVE_MARGIN_MS)
+    socket.setTimeout = () => socket
   }
 
   readonly #start = (exchange: HttpExchange): void => {
