@@ -20,6 +20,7 @@ import { checkComplete } from './missing-records.ts'
 import { OffsetOrder } from './offset-order.ts'
 import {
   type Boundary,
+  checkNoOverlap,
   type EndSearch,
   type FoundBatch,
   findIndexedEnd,
@@ -315,6 +316,7 @@ export class LogReader {
       },
       LOOKUP_CHUNK_BYTES,
     )
+    if (found !== null && order.followsGap) await checkNoOverlap(segment, shared.file, found, fileEnd)
     return found
   }
 

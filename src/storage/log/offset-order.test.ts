@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { flush, kept, type Opened, openCompacted } from '../../../test/support/compacted-log.ts'
 import { appendKeyed, compact, readCommitted } from '../../../test/support/compaction.ts'
-import { openDirectory } from '../../../test/support/storage.ts'
-import { batchBytes } from '../../protocol/record-batch.ts'
+import { openDirectory, readBytes } from '../../../test/support/storage.ts'
+import { batchBaseOffset, batchBytes } from '../../protocol/record-batch.ts'
 import { lossesOf } from '../inspection/accepted-loss.ts'
 import { type Corruption, LogScrub } from '../recovery/log-scrub.ts'
 
@@ -68,6 +68,32 @@ describe.each([0, 1, 2, 3, 4, 20, 55, 63])('a flip of bit %i in a base offset', 
     }
   })
 
+  it('never yields a wrong position for a truncation, or a wrong batch for a small fetch', async () => {
+    for await (const { fileSystem, directory } of damagedLogs()) {
+      await directory.close()
+      const { log } = await openCompacted(fileSystem)
+      const segment = log.batches.segments.list[1]!
+      for (const index of [1, 2, 3]) {
+        const offset = segment.baseOffset + index * RECORDS
+        const position = await log.batches.reader.batchPosition(segment, offset).catch(({ fault }) => fault)
+        expect(['corrupt', (index * segment.byteLength) / 4]).toContain(position)
+        const served = await readBytes(log, offset, 1).then(
+          ({ bytes }) => batchBaseOffset(bytes, 0),
+          ({ fault }) => fault,
+        )
+        expect(['corrupt', offset]).toContain(served)
+      }
+    }
+  })
+
+  it('of a swap file deletes no later segment', async () => {
+    const { fileSystem, log, segment } = await damagedLog(3, bit, true, BATCHES)
+    await fileSystem.rename(segment.logPath, `${segment.logPath}.swap`)
+    const disk = fileSystem.kill()
+    await openDirectory(disk)
+    for (const { logPath } of log.batches.segments.list) expect(await disk.stat(logPath)).not.toBeNull()
+  })
+
   it("is found by a scrub, which marks the batch's true offsets as corrupt", async () => {
     for await (const { log, segment, offset } of damagedLogs()) {
       const scrub = new LogScrub(log)
@@ -79,4 +105,18 @@ describe.each([0, 1, 2, 3, 4, 20, 55, 63])('a flip of bit %i in a base offset', 
       expect(found[0]!.endOffset).toBeGreaterThanOrEqual(offset + RECORDS)
     }
   })
+})
+
+it('recovery does not apply a pending truncation at a batch whose offset is too high', async () => {
+  const { log, fileSystem, segment } = await damagedLog(1, 4, false, 8)
+  const bytes = fileSystem.peek(segment.logPath)
+  await fileSystem.unlink(`${segment.path}.index`)
+  // The process ends after the truncation was journaled, and before the files were changed.
+  const { context, group } = log.batches
+  const keep = { ...log.marks.last(), offset: 21 }
+  const truncation = { ref: group.ref, keep, append: [], cutsBatches: true, keepsClaim: false }
+  await context.journal.durable(context.journal.append({ type: 'marks', ...truncation }))
+  const disk = fileSystem.kill()
+  expect((await openDirectory(disk)).get('t', 0)!.damage).toMatchObject({ fault: 'corrupt' })
+  expect(disk.peek(segment.logPath)).toEqual(bytes)
 })

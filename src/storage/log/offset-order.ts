@@ -8,13 +8,18 @@ import type { Segment } from './segment.ts'
  */
 export class OffsetOrder {
   readonly #segment: Segment
+  /** The initial end offset. A truncation can lower the segment's while a read of the old batches is in progress. */
+  readonly #endOffset: number
   #lastMin: number
   #baseMin: number
   #checkedPosition = -1
+  /** Whether the last checked batch may follow a gap. Only the next batch can then show that its offset is too high. */
+  followsGap = false
 
   /** `lastMin`: what the last offset of the next batch is, at least. */
   constructor(segment: Segment, lastMin = segment.baseOffset) {
     this.#segment = segment
+    this.#endOffset = segment.endOffset
     this.#lastMin = lastMin
     this.#baseMin = segment.baseOffset
   }
@@ -24,7 +29,8 @@ export class OffsetOrder {
     if (position === this.#checkedPosition) return
     const base = batchBaseOffset(buffer, at)
     const last = batchLastOffset(buffer, at)
-    if (last < this.#lastMin || base > last || last >= this.#segment.endOffset || base < this.#baseMin)
+    const endOffset = Math.max(this.#endOffset, this.#segment.endOffset)
+    if (last < this.#lastMin || base > last || last >= endOffset || base < this.#baseMin)
       throw new StorageError(
         'corrupt',
         this.#segment.logPath,
@@ -33,6 +39,7 @@ export class OffsetOrder {
           position,
         },
       )
+    this.followsGap = base > this.#baseMin && last > this.#lastMin
     this.#lastMin = last + 1
     this.#baseMin = last + 1
     this.#checkedPosition = position

@@ -1,4 +1,9 @@
-import { batchBaseOffset, batchBytes, batchNextOffset } from '../../protocol/record-batch.ts'
+import {
+  BATCH_HEADER_BYTES,
+  batchBaseOffset,
+  batchBytes,
+  batchNextOffset,
+} from '../../protocol/record-batch.ts'
 import type { OpenFile } from '../files/file-system.ts'
 import { isUnreadable, StorageError } from '../files/storage-error.ts'
 import { walkHeaders, walkOutlines } from './batch-walk.ts'
@@ -92,8 +97,30 @@ export async function findVerifiedEnd(
   if (!hasOverlap || !isCompacted) return end
   // A compacted log may have gaps, so either of the two overlapping batches can be the corrupt one.
   if (previous.position > first.position) return previous
-  const problem = `the batch at offset ${first.baseOffset} overlaps the next batch`
-  throw new StorageError('corrupt', segment.logPath, problem, { position: first.position })
+  throw overlapError(segment, first)
+}
+
+/** Throws StorageError `corrupt` if the offsets of `batch` overlap those of the next batch in the file. */
+export async function checkNoOverlap(
+  segment: Segment,
+  file: OpenFile,
+  batch: FoundBatch,
+  fileEnd: number,
+): Promise<void> {
+  let hasOverlap = false
+  const visit = (buffer: Buffer, at: number): boolean => {
+    hasOverlap = batchBaseOffset(buffer, at) < batch.endOffset
+    return false
+  }
+  const start = batch.position + batch.byteLength
+  await walkHeaders(file, segment.logPath, start, fileEnd, visit, BATCH_HEADER_BYTES).catch(ignoreDamage)
+  if (hasOverlap) throw overlapError(segment, batch)
+}
+
+function overlapError({ logPath }: Segment, { baseOffset, position }: FoundBatch): StorageError {
+  return new StorageError('corrupt', logPath, `the batch at offset ${baseOffset} overlaps the next batch`, {
+    position,
+  })
 }
 
 /** The batches before the damage are returned. The read that starts at the damage reports it. */

@@ -23,6 +23,11 @@ export class SegmentSummaries {
     this.#group = group
   }
 
+  /** Whether the log is being imported, and is not in the journal yet. */
+  get isImported(): boolean {
+    return this.#group === null
+  }
+
   /** Stores the summaries that were collected while an imported log was scanned. */
   attach(group: JournalGroup): void {
     this.#group = group

@@ -18,13 +18,16 @@ export async function completeSwaps(
   fileSystem: FileSystem,
   directory: string,
   names: readonly string[],
+  isImported: boolean,
 ): Promise<readonly string[]> {
   if (!names.some((name) => SWAP_NAME.test(name))) return names
   for (const name of names) {
     const match = SWAP_NAME.exec(name)
     if (match === null) continue
     const baseOffset = Number(match[1])
-    const endOffset = await endOf(fileSystem, `${directory}/${name}`, baseOffset)
+    const { lastEnd, previousEnd } = await endsOf(fileSystem, `${directory}/${name}`, baseOffset)
+    // Unlike Kafka's, our segments end where the next one starts. Any other end is corrupt, and must not delete files.
+    const endOffset = isImported || names.includes(`${offsetName(lastEnd)}.log`) ? lastEnd : previousEnd
     for (const other of await fileSystem.list(directory)) {
       const segment = SEGMENT_NAME.exec(other)
       if (segment === null) continue
@@ -41,13 +44,14 @@ export async function completeSwaps(
   return fileSystem.list(directory)
 }
 
-/** The offset behind the last batch of the file, as far as it is readable: what is damaged is found when the log is checked. */
-async function endOf(fileSystem: FileSystem, path: string, baseOffset: number): Promise<number> {
-  let endOffset = baseOffset
+/** The end offsets of the last two readable batches of a file. Damage is reported later, when the log is checked. */
+async function endsOf(fileSystem: FileSystem, path: string, baseOffset: number) {
+  const ends = { lastEnd: baseOffset, previousEnd: baseOffset }
   const file = await fileSystem.open(path, 'read')
   try {
     await walkHeaders(file, path, 0, await file.byteLength(), (buffer, at) => {
-      endOffset = batchNextOffset(buffer, at)
+      ends.previousEnd = ends.lastEnd
+      ends.lastEnd = batchNextOffset(buffer, at)
       return true
     })
   } catch (error) {
@@ -55,7 +59,7 @@ async function endOf(fileSystem: FileSystem, path: string, baseOffset: number): 
   } finally {
     await file.close()
   }
-  return endOffset
+  return ends
 }
 
 /**

@@ -68,8 +68,7 @@ export async function openLog(
   context: LogContext,
   request: LogToOpen,
 ): Promise<{ log: Log; report: RecoveryReport }> {
-  const opening = new LogOpening(context, request)
-  return opening.run()
+  return new LogOpening(context, request).run()
 }
 
 class LogOpening {
@@ -421,8 +420,7 @@ class LogOpening {
   async #settle(index: number, position: number, fault: ScanFault): Promise<'whole' | 'cut' | 'damaged'> {
     const segment = this.#segments[index]!
     const fileBytes = this.#fileBytes.get(segment)!
-    const isLast = index === this.#segments.length - 1
-    const isRoom = fault === 'zeros' && isLast
+    const isRoom = fault === 'zeros' && index === this.#segments.length - 1
     if (isRoom && (await segment.file.use((file) => isRoomFrom(file, position, fileBytes)))) {
       const outcome = this.#settleWhole()
       if (outcome === 'damaged') return outcome

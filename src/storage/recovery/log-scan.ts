@@ -3,6 +3,7 @@ import {
   BATCH_MAGIC,
   batchBaseOffset,
   batchBytes,
+  batchLastOffsetDelta,
   batchLeaderEpoch,
   batchMagic,
   batchNextOffset,
@@ -60,14 +61,16 @@ export async function scanSegment(
       fault = at + inChunk + needed > fileBytes ? shortFault(chunk, inChunk, count) : null
       if (fault !== null || inChunk + needed > count) break
       fault = batchFault(chunk, inChunk, expected, rules)
-      if (fault === null && batchBaseOffset(chunk, inChunk) > expected) {
+      const mayBeNeeded = fault === null || (fault === 'cut-off' && expected < rules.cutOffset!)
+      if (mayBeNeeded && batchBaseOffset(chunk, inChunk) > expected) {
         // The gap may be a corrupt base offset, so the next header is needed too.
         const end = Math.min(inChunk + needed + BATCH_HEADER_BYTES, fileBytes - at)
         if (end > count) {
           needed = end - inChunk
           break
         }
-        if (overlapsNext(chunk, inChunk, end, rules.endOffset)) fault = 'bad-offset'
+        const isBeyond = batchNextOffset(chunk, inChunk) > (rules.endOffset ?? Number.POSITIVE_INFINITY)
+        if (isBeyond || startsTooHigh(chunk, inChunk, end, expected)) fault = 'bad-offset'
       }
       if (fault !== null) break
       rules.accept(chunk, inChunk)
@@ -117,18 +120,15 @@ function batchFault(chunk: Buffer, at: number, expected: number, rules: ScanRule
   return null
 }
 
-/** Whether a batch's offsets extend beyond `endOffset`, or into the next batch if its header lies before `end`. */
-function overlapsNext(
-  buffer: Buffer,
-  at: number,
-  end: number,
-  endOffset = Number.POSITIVE_INFINITY,
-): boolean {
+/**
+ * Whether a batch overlaps the next one, and would not if it started at `offsetMin`. Otherwise an overlap means that the
+ * next batch is the corrupt one. Returns false if the next header does not lie before the position `end`.
+ */
+function startsTooHigh(buffer: Buffer, at: number, end: number, offsetMin: number): boolean {
   const next = at + batchBytes(buffer, at)
-  const hasNext = next + BATCH_HEADER_BYTES <= end && batchMagic(buffer, next) === BATCH_MAGIC
-  return (
-    batchNextOffset(buffer, at) > Math.min(endOffset, hasNext ? batchBaseOffset(buffer, next) : endOffset)
-  )
+  if (next + BATCH_HEADER_BYTES > end || batchMagic(buffer, next) !== BATCH_MAGIC) return false
+  const nextBase = batchBaseOffset(buffer, next)
+  return batchNextOffset(buffer, at) > nextBase && offsetMin + batchLastOffsetDelta(buffer, at) < nextBase
 }
 
 function isZero(buffer: Buffer, start: number, end: number): boolean {
@@ -152,7 +152,7 @@ export async function isRoomFrom(file: OpenFile, from: number, fileBytes: number
 /**
  * Searches behind a broken place for batches that are whole: at every byte, since lengths can't be trusted there.
  * Resolves to the offset behind the last one, where the first one begins, and whether a whole block of zeros lies before
- * it. `isFirstEnough` stops there. It ignores batches of terms after `epochMax`, and batches that overlap the next one.
+ * it. `isFirstEnough` stops there. It ignores batches of terms after `epochMax`, and batches whose offset is too high.
  */
 export async function searchBeyond(
   file: OpenFile,
@@ -188,7 +188,7 @@ export async function searchBeyond(
         hasZeroBlock ||= isZero(chunk, inChunk, inChunk + BLOCK_BYTES)
       }
       if (!maybeBatch(chunk, inChunk, offsetMin, fileBytes - position)) continue
-      const batch = await readCandidate(file, position, batchBytes(chunk, inChunk))
+      const batch = await readCandidate(file, position, batchBytes(chunk, inChunk), offsetMin)
       if (batch === null || batchLeaderEpoch(batch, 0) > epochMax || !checkBatchCrc(batch, 0)) continue
       validBeyond = Math.max(validBeyond ?? 0, batchNextOffset(batch, 0))
       firstPosition ??= position
@@ -210,11 +210,16 @@ function maybeBatch(chunk: Buffer, at: number, offsetMin: number, bytesLeft: num
   return base >= offsetMin && base <= offsetMin + OFFSET_LEAP_MAX
 }
 
-async function readCandidate(file: OpenFile, position: number, byteLength: number): Promise<Buffer | null> {
+async function readCandidate(
+  file: OpenFile,
+  position: number,
+  byteLength: number,
+  offsetMin: number,
+): Promise<Buffer | null> {
   const bytes = Buffer.allocUnsafe(byteLength + BATCH_HEADER_BYTES)
   const batch = bytes.subarray(0, byteLength)
   const count = await readUnlessBroken(file, batch, position)
   if (count !== byteLength || checkBatchShape(batch, 0, byteLength) !== null) return null
   const nextCount = await readUnlessBroken(file, bytes.subarray(byteLength), position + byteLength)
-  return overlapsNext(bytes, 0, byteLength + nextCount) ? null : batch
+  return startsTooHigh(bytes, 0, byteLength + nextCount, offsetMin) ? null : batch
 }

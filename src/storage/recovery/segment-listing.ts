@@ -28,7 +28,12 @@ export class SegmentListing {
   async list(): Promise<{ names: readonly string[]; fileBytes: Map<Segment, number> }> {
     const { fileSystem } = this.#context
     const path = this.#path
-    const names = await completeSwaps(fileSystem, path, await fileSystem.list(path))
+    const names = await completeSwaps(
+      fileSystem,
+      path,
+      await fileSystem.list(path),
+      this.#summaries.isImported,
+    )
     const logs = new Set(names.filter((name) => name.endsWith('.log')))
     const indexed = new Set(
       names.filter((name) => INDEX.test(name)).map((name) => name.replace(INDEX, '.log')),
