@@ -72,6 +72,7 @@ export class Admission implements Scheduler {
   quotas: QuotaSource | null = null
   activeCount = 0
   acceptedCount = 0
+  sparseUsedMs = 0
   sparseSliceMs = Number.NEGATIVE_INFINITY
   /** The unauthenticated connections by client address, oldest first. */
   readonly #pool = new Map<string, Set<Evictable>>()

@@ -8,6 +8,7 @@ class Loop extends ManualEnvironment {
     environment: this,
     activeCount: 0,
     acceptedCount: 0,
+    sparseUsedMs: 0,
     sparseSliceMs: Number.NEGATIVE_INFINITY,
   }
   #callbacks: (() => void)[] = []
@@ -138,6 +139,9 @@ test('a flood makes shorter turns while a sparse queue is in use, and full ones 
 test("a backlog yields to its own user's new connections, and not to another user's", () => {
   const loop = new Loop()
   const [fleet, other] = [loop.flood(0.125), loop.flood(0.125)]
+  loop.turns(200)
+  fleet.usedMs = 0
+  other.usedMs = 0
   loop.turns(2_000, () => {
     loop.scheduler.acceptedCount++
     fleet.queue.connected()
@@ -146,4 +150,15 @@ test("a backlog yields to its own user's new connections, and not to another use
   expect(other.usedMs).toBeGreaterThan(240)
   expect(fleet.usedMs).toBeGreaterThan(25)
   expect(fleet.usedMs).toBeLessThan(75)
+})
+
+test('a heavy user who keeps its queue sparse gets less than twice the time of a bulk queue', () => {
+  const loop = new Loop()
+  const bulk = loop.flood(0.125)
+  const queue = new FairQueue(loop.scheduler, () => 0)
+  const turnsMs = loop.turns(2_000, () => {
+    if (queue.hasBacklog) return
+    for (let count = 0; count < 40; count++) queue.submit(REQUEST_UNITS, () => loop.advance(0.125))
+  })
+  expect(bulk.usedMs).toBeGreaterThan(turnsMs.reduce((sum, ms) => sum + ms) / 3)
 })

@@ -31,6 +31,8 @@ export interface Scheduler {
   acceptedCount: number
   /** The monotonic time at which a slice last left its queue empty. */
   sparseSliceMs: number
+  /** The total time that sparse queues have used. */
+  sparseUsedMs: number
 }
 
 interface Job {
@@ -60,6 +62,7 @@ export class FairQueue {
   #endedMs = Number.NEGATIVE_INFINITY
   #backlogSinceMs: number | null = null
   #acceptedCount = 0
+  #sparseUsedMs = 0
   #hasNewConnection = false
   #isPlanned = false
   #isRunning = false
@@ -164,7 +167,7 @@ export class FairQueue {
     this.#acceptedCount = acceptedCount
     // Only a queue with saved time can use more than its share of a turn.
     const sliceMs = Math.max(turnMs, Number.EPSILON)
-    const earnedMs = this.#earn(outsideMs) / activeCount
+    const earnedMs = this.#earn(usedMs, outsideMs) / activeCount
     this.#creditMs = Math.min(SAVED_MS_MAX, Math.max(-DEBT_MS_MAX, this.#creditMs - usedMs) + earnedMs)
     const units = Math.min(Math.min(this.#creditMs, sliceMs) / this.#msPerUnit, TURN_UNITS / activeCount)
     this.#unitsLeft = this.#creditMs > 0 ? Math.ceil(units) : 0
@@ -174,20 +177,24 @@ export class FairQueue {
    * The time to share for the turn that just ended. A request needs several turns, and much of the work that a flood
    * causes runs outside its slices. Bulk queues therefore yield while a sparse queue is in use, which shortens the turns.
    */
-  #earn(outsideMs: number): number {
+  #earn(usedMs: number, outsideMs: number): number {
+    const scheduler = this.#scheduler
     const nowMs = this.#endedMs
     const hasNewConnection = this.#hasNewConnection
     this.#hasNewConnection = false
+    this.#backlogSinceMs = this.#first === null ? null : (this.#backlogSinceMs ?? nowMs)
+    const isBulk = nowMs - (this.#backlogSinceMs ?? nowMs) >= BULK_AFTER_MS
+    // A heavy user can keep its queue sparse, so bulk queues yield less the more time sparse queues use.
+    const sparseMs = scheduler.sparseUsedMs - this.#sparseUsedMs
+    if (!isBulk) scheduler.sparseUsedMs += usedMs
+    this.#sparseUsedMs = scheduler.sparseUsedMs
     if (this.#first === null) {
-      this.#backlogSinceMs = null
-      this.#scheduler.sparseSliceMs = nowMs
+      scheduler.sparseSliceMs = nowMs
       return Math.max(TURN_MS, outsideMs)
     }
-    this.#backlogSinceMs ??= nowMs
-    const yieldedMs = Math.min(TURN_MS, outsideMs * YIELD_SHARE)
+    const yieldedMs = Math.min(TURN_MS, outsideMs * YIELD_SHARE + sparseMs)
     if (hasNewConnection) return yieldedMs
-    const isBulk = nowMs - this.#backlogSinceMs >= BULK_AFTER_MS
-    const isYielding = isBulk && nowMs - this.#scheduler.sparseSliceMs < BULK_AFTER_MS
+    const isYielding = isBulk && nowMs - scheduler.sparseSliceMs < BULK_AFTER_MS
     return isYielding ? Math.max(TURN_MS * YIELD_SHARE, yieldedMs) : TURN_MS
   }
 

@@ -64,9 +64,9 @@ export class HttpConnection {
     socket.push = (chunk: Buffer | null) => this.#arrived(chunk)
   }
 
-  /** Closes the connection unless a request is queued or in progress. */
+  /** Closes the connection unless a request is in progress. */
   closeIfIdle(): void {
-    if (this.#unparsed.length === 0 && this.unanswered.length === 0) this.#socket.destroy()
+    if (this.unanswered.length === 0) this.#socket.destroy()
   }
 
   get #isBusy(): boolean {
