@@ -83,8 +83,12 @@ class Worker {
     const body = { owner: hostname(), lease_ms: this.#leaseMs, wait_ms: WAIT_MS }
     while (!this.#stopped.aborted) {
       const late = new AbortController()
-      const timer = this.#io.environment.setTimer(WAIT_MS + ANSWER_MS, () => late.abort())
-      const answer = await this.#ask(path, body, AbortSignal.any([this.#stopped, late.signal]))
+      const abort = (): void => late.abort()
+      const timer = this.#io.environment.setTimer(WAIT_MS + ANSWER_MS, abort)
+      // With `AbortSignal.any`, Node.js 20 would retain memory for every past poll.
+      this.#stopped.addEventListener('abort', abort)
+      const answer = await this.#ask(path, body, late.signal)
+      this.#stopped.removeEventListener('abort', abort)
       timer.cancel()
       if (answer === null) {
         if (!this.#stopped.aborted) await this.#pause()

@@ -137,6 +137,7 @@ interface RigOptions {
   logger?: Logger
   sizes?: SystemSizes
   lookups?: RecordLookups
+  isDeleted?: () => Promise<boolean | null>
 }
 
 function rig(options: RigOptions = {}) {
@@ -156,7 +157,7 @@ function rig(options: RigOptions = {}) {
     access: OPEN_ACCESS,
     routeOf: () => ({ topicId: OUTPUT, partition: 0 }),
     targets: target,
-    isDeleted: async () => false,
+    isDeleted: options.isDeleted ?? (async () => false),
     agendas: new MomentService({ environment, logger: silentLogger, blocks: null }),
     environment,
     logger,
@@ -189,6 +190,20 @@ describe('an effect', () => {
     log.commitTo()
     await settled()
     expect(target.values).toEqual(['command 1'])
+  })
+
+  test('for a deleted topic is returned only after the metadata read barrier has passed', async () => {
+    let isCurrent = false
+    const { host, log, add, target, machine, environment } = rig({ isDeleted: async () => isCurrent || null })
+    await host.lead(0, log)
+    target.answer = { kind: 'unavailable' }
+    await add('a')
+    await host.topicDeleted(OUTPUT)
+    expect(machine().returned).toEqual([])
+    isCurrent = true
+    environment.advance(5_000)
+    await settled()
+    expect(machine().returned).toHaveLength(1)
   })
 
   test('that was sent by an instance before is not there twice', async () => {

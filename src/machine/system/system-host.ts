@@ -475,11 +475,17 @@ export class SystemHost<Command, Event, Reply, Query = never> implements SourceT
     }
   }
 
-  /** A topic has been deleted: whoever owes it something, or has read from it, forgets it, however much there is to do just now. */
+  /**
+   * Makes every machine forget a deleted topic. It waits for the metadata read barrier: machines redirect their pending
+   * records by topic name, and a lagging image may show the deletion but not yet the re-creation (ADR 36).
+   */
   async topicDeleted(topicId: Uuid): Promise<void> {
-    const replies = await this.#host.submitToAll({ kind: 'topic-gone', topicId })
-    if (isRefused(replies))
-      this.#options.environment.setTimer(TELL_AGAIN_MS, () => this.topicDeleted(topicId))
+    const { environment, isDeleted } = this.#options
+    const isConfirmed = (await isDeleted(topicId)) !== null
+    if (isConfirmed && !isRefused(await this.#host.submitToAll({ kind: 'topic-gone', topicId }))) return
+    // A machine that loads later checks its topics itself.
+    if (isConfirmed || [...this.machines()].length > 0)
+      environment.setTimer(TELL_AGAIN_MS, () => this.topicDeleted(topicId))
   }
 }
 
