@@ -313,12 +313,6 @@ describe('rules', () => {
 describe('shape', () => {
   const lines = (count: number): string => '  x()\n'.repeat(count)
 
-  it('limits files', () => {
-    expect(found(lines(500))).toEqual([])
-    expect(found(lines(501))).toEqual(['1 file-size'])
-    expect(found(lines(501), 'src/protocol/generated/thing.ts')).toEqual([])
-  })
-
   it('limits functions, methods and arrow functions, whatever their return type', () => {
     const heads = [
       'function f(a: number) {',

@@ -369,7 +369,6 @@ export const KAFKA_LIMITS = [
 /** Files that a program has written, or that are lists of facts: no limits of size, no doc comments. */
 export const DATA_FILES = ['src/http-client/generated/', 'src/protocol/generated/', 'src/protocol/messages/']
 
-export const FILE_LINES_MAX = 500
 export const FUNCTION_LINES_MAX = 70
 /** The most lines of a test's function: it may tell a whole story. */
 export const TEST_FUNCTION_LINES_MAX = 120

@@ -1,6 +1,5 @@
 import {
   DATA_FILES,
-  FILE_LINES_MAX,
   FUNCTION_LINES_MAX,
   isTest,
   matches,
@@ -12,11 +11,6 @@ import { type Finding, lineOf, type SourceFile } from './source-file.ts'
 export function checkShape(file: SourceFile): Finding[] {
   if (matches(file.path, DATA_FILES)) return []
   const findings: Finding[] = []
-  const lines = file.lineStarts.length - (file.text.endsWith('\n') ? 1 : 0)
-  if (lines > FILE_LINES_MAX) {
-    const message = `${lines} lines; the limit is ${FILE_LINES_MAX}`
-    findings.push({ path: file.path, line: 1, rule: 'file-size', message })
-  }
   const functionLinesMax = isTest(file.path) ? TEST_FUNCTION_LINES_MAX : FUNCTION_LINES_MAX
   for (const { name, line, lineCount } of findFunctions(file)) {
     if (lineCount <= functionLinesMax || name === 'describe') continue

@@ -97,6 +97,7 @@ export async function runChaos(plan: ChaosPlan): Promise<ChaosReport> {
     runThere: network.runOn(index + 1),
     rack: rackOf(index + 1, plan.brokers),
   }))
+  const crashes: ChaosReport['violations'][number][] = []
   const cluster = new BrokerCluster({
     directory: plan.directory,
     hosts,
@@ -108,6 +109,11 @@ export async function runChaos(plan: ChaosPlan): Promise<ChaosReport> {
     ...(hasSystems && { logLevel: 'debug' }),
     configOf: plan.configOf,
     readyMs: READY_MS_MAX,
+    onUnexpectedExit(id, log) {
+      const violation = { rule: 'broker-crashed', detail: `broker ${id} exited: ${log.slice(-2_000)}` }
+      plan.log(violation.detail)
+      crashes.push(violation)
+    },
     ...(plan.entry !== null && { entryOf: () => plan.entry! }),
     ...(plan.power !== null && { environmentOf: plan.power.environmentOf }),
     ...(plan.clocks !== null && { environmentOf: plan.clocks.environmentOf }),
@@ -117,7 +123,8 @@ export async function runChaos(plan: ChaosPlan): Promise<ChaosReport> {
     await cluster.startAll()
     await run.start()
     await run.faults()
-    return await run.end()
+    const report = await run.end()
+    return { ...report, violations: [...crashes, ...report.violations] }
   } catch (error) {
     for (const { rule, detail } of run.violations) plan.log(`${rule}: ${detail}`)
     throw error

@@ -28,6 +28,8 @@ interface BrokerClusterOptions {
   readonly entryOf?: (id: number) => string
   /** How long a start may take (default 30 s). */
   readonly readyMs?: number
+  /** Called when a broker exits although it was neither killed nor stopped. */
+  readonly onUnexpectedExit?: (id: number, log: string) => void
 }
 
 /** Where a broker of a cluster has its data. */
@@ -89,7 +91,11 @@ export class BrokerCluster {
 
   /** Starts a broker, on the data that it left, and resolves when it serves. */
   async start(id: number): Promise<void> {
-    this.#running.set(id, await startBroker(this.#optionsOf(id)))
+    const onExit = (log: string): void => {
+      if (this.#running.get(id) === broker) this.#options.onUnexpectedExit?.(id, log)
+    }
+    const broker = await startBroker({ ...this.#optionsOf(id), onExit })
+    this.#running.set(id, broker)
   }
 
   /** Starts a broker and kills it `afterMs` later, whatever it has come to. */

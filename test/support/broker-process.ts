@@ -26,6 +26,8 @@ interface BrokerOptions {
   readonly logLevel?: string
   /** How long it may take to come up. */
   readonly readyMs?: number
+  /** Called with the broker's log when the process exits after a successful start. */
+  readonly onExit?: (log: string) => void
 }
 
 /** A broker of ours in a process of its own, or the server that MILLRACE_TEST_BOOTSTRAP names. */
@@ -60,6 +62,7 @@ export async function startBroker(options: BrokerOptions = {}): Promise<BrokerPr
     { environment },
   )
   const { port } = JSON.parse(said[0]) as { port: number }
+  void child.exited.then(({ stderr }) => options.onExit?.(stderr))
   return {
     bootstrap: `${options.host ?? LOCALHOST}:${port}`,
     port,

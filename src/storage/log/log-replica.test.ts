@@ -236,6 +236,27 @@ describe('terms and truncation', () => {
     }
   })
 
+  it.each(['reset', 'truncation'])('allows a directory checkpoint at every step of a %s', async (change) => {
+    for (let steps = 0, isDone = false; !isDone; steps += 3) {
+      const { directory, fileSystem, log } = await openTestLog({ config: SMALL_SEGMENTS })
+      for (let index = 0; index < 30; index++) append(log)
+      await log.flushAll()
+      const offset = change === 'reset' ? 90 : 7
+      const mark = { term: 2, minor: 0, startOffset: offset, voters: ['1'], oldVoters: null }
+      const changed =
+        change === 'reset'
+          ? log.replica.resetTo(mark, offset)
+          : log.replica.truncateTo({ ...log.replica.position(), offset }, [mark])
+      for (let step = 0; step < steps; step++) await Promise.resolve()
+      isDone = !log.replica.isCutting
+      await Promise.all([directory.checkpoint(), changed])
+      append(log)
+      await log.flushAll()
+      const reopened = (await openDirectory(fileSystem.crash(), { config: SMALL_SEGMENTS })).get('t', 0)!
+      expect(reopened.endOffset).toBe(offset + 1)
+    }
+  })
+
   it('claims a mark that is durable later than what lies before it', async () => {
     const { directory, log } = await openTestLog()
     append(log)

@@ -126,10 +126,12 @@ export class LogSegments {
   /** Removes them all; one that starts at `startOffset` takes their place. */
   replaceAll(startOffset: number, config: LogConfig): Promise<void> {
     return this.#exclusive(async () => {
-      for (const segment of this.list.splice(0)) await this.#remove(segment)
+      // The list must never be empty across an await: checkpoints and retention read `active` at any time.
+      const removed = this.list.splice(0)
+      this.add(startOffset, config)
+      for (const segment of removed) await this.#remove(segment)
       await this.#context.fileSystem.syncDirectory(this.#directory)
       this.#summaries.retain([])
-      this.add(startOffset, config)
     })
   }
 
